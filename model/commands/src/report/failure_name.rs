@@ -5,7 +5,7 @@ use schism::identity::{FaultKinds, Identity};
 use schism::saved_failure::current_clause;
 use schism::verdict::Failure;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A report has one entry for each name. Those of earlier releases lack the optional parts.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -87,6 +87,15 @@ pub(super) struct ListedFailure {
 impl ListedFailure {
     fn identities_as(&self, name: &FailureName) -> Vec<Identity> {
         self.identities.iter().map(|variant| variant.with_name(name)).collect()
+    }
+
+    /// The kinds of fault that it needs, unless runs with these counts of faults could have shown it.
+    pub(super) fn untried_faults(&self, counts: &BTreeMap<String, u64>) -> Vec<&'static str> {
+        let words = counts.iter().filter(|(_, count)| **count > 0).map(|(word, _)| word.clone());
+        let tried = FaultKinds::from_words(&Vec::from_iter(words));
+        let identities = self.identities_as(&self.name);
+        let is_tried = identities.iter().any(|it| it.faults.occur_in(&tried));
+        identities.first().filter(|_| !is_tried).map(|it| it.faults.words()).unwrap_or_default()
     }
 
     /// The `earlier` failures with its name, or else those of which it is the moved panic. `current` has all

@@ -70,6 +70,10 @@ fn total_facts(joined: &JoinedRuns) -> Facts {
 fn gone_fact(gone: &GoneFailure) -> (&'static str, String) {
     let name = format!("{}, {}", gone.name.target, failure_words(&gone.name));
     match gone.verdict {
+        Some(_) if !gone.untried_faults.is_empty() => {
+            let faults = gone.untried_faults.join(" ");
+            ("not tried", format!("{name}: it needs `{faults}`, which these runs lacked"))
+        }
         Some("pass") => ("gone", format!("{name}: these cases did not show it")),
         Some("fail") => ("gone", format!("{name}: not seen, but another failure ended a search")),
         Some(_) => ("gone", format!("{name}: not seen, but its target has no verdict")),

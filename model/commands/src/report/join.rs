@@ -128,6 +128,9 @@ pub(super) struct GoneFailure {
     pub name: FailureName,
     /// The verdict on its target now; `None` if that did not run.
     pub verdict: Option<&'static str>,
+    /// The kinds of fault that it needs, if its target ran without them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub untried_faults: Vec<&'static str>,
 }
 
 /// The property of a failure that consists of a required condition which no case reached.
@@ -150,9 +153,14 @@ impl JoinedRuns {
             targets.push(result);
         }
         let gone = earlier.map(|earlier| compare(&mut failures, earlier)).unwrap_or_default();
-        let gone = gone.into_iter().map(|name| {
-            let target = targets.iter().find(|result| result.target == name.target);
-            GoneFailure { verdict: target.map(|result| result.verdict.word()), name }
+        let gone = gone.into_iter().map(|failure| {
+            let target = targets.iter().find(|result| result.target == failure.name.target);
+            let untried = target.map(|result| failure.untried_faults(&result.totals.faults));
+            GoneFailure {
+                name: failure.name.clone(),
+                verdict: target.map(|result| result.verdict.word()),
+                untried_faults: untried.unwrap_or_default(),
+            }
         });
         let gone = gone.collect();
         let has = |verdict| targets.iter().any(|result| result.verdict == verdict);
@@ -364,7 +372,10 @@ impl<'a> Shards<'a> {
 }
 
 /// Notes which failures are new, and puts them first. Returns the `earlier` ones that are gone.
-fn compare(failures: &mut [FailureGroup], earlier: &[ListedFailure]) -> Vec<FailureName> {
+fn compare<'a>(
+    failures: &mut [FailureGroup],
+    earlier: &'a [ListedFailure],
+) -> Vec<&'a ListedFailure> {
     let listed = |group: &FailureGroup| ListedFailure {
         name: group.name.clone(),
         identities: group.identities.clone(),
@@ -378,7 +389,7 @@ fn compare(failures: &mut [FailureGroup], earlier: &[ListedFailure]) -> Vec<Fail
         remaining.extend(namesakes.into_iter().map(|it| &it.name));
     }
     failures.sort_by_key(|group| group.new != Some(true));
-    earlier.iter().map(|it| &it.name).filter(|name| !remaining.contains(name)).cloned().collect()
+    earlier.iter().filter(|it| !remaining.contains(&it.name)).collect()
 }
 
 /// One group for each name of a failure.
