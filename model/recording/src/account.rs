@@ -70,7 +70,7 @@ pub enum Topic {
     /// get none, and skipped if it connects to no service.
     Reach,
     /// A kind of request that tests send to a service, as in `POST /orders/* at api`. It is completed by a successful
-    /// response, and incomplete if it gets a server error before any fault.
+    /// response, incomplete if it gets a server error before any fault, and skipped if it gets another error.
     Request,
 }
 

@@ -59,9 +59,17 @@ fn is_routine(protocol: &str, kind: &str) -> bool {
     }
 }
 
+/// Whether a request only fetches a fixed path. A health check of any name looks like this.
+fn is_fixed_read(kind: &str) -> bool {
+    kind.split_once(" /")
+        .is_some_and(|(verb, path)| matches!(verb, "GET" | "HEAD") && !path.contains('*'))
+}
+
 /// Whether a status of HTTP, gRPC, PostgreSQL or Redis says that the request was carried out.
 fn is_success(status: &str) -> bool {
-    status.parse::<u16>().map_or(["ok", "gRPC OK"].contains(&status), |code| code < 400)
+    // These redirections ask the client to repeat the request elsewhere.
+    let is_done = |code: u16| code < 400 && ![301, 307, 308].contains(&code);
+    status.parse().map_or(["ok", "gRPC OK"].contains(&status), is_done)
 }
 
 /// The knowledge about a run and its target file that decides what responses show.
@@ -102,6 +110,8 @@ pub(super) struct TestRequests {
     pub has_connected: bool,
     /// Whether it has sent a request that is not routine.
     has_asked: bool,
+    /// Whether one of these was no [fixed read](is_fixed_read). Such reads are no evidence then.
+    has_asked_for_work: bool,
     /// Whether it has exchanged data that is no request with a response, or that could not be decoded.
     pub has_other_data: bool,
     /// By the server, the kind of request and the status.
@@ -120,6 +130,7 @@ impl TestRequests {
             return;
         }
         self.has_asked = true;
+        self.has_asked_for_work |= !is_fixed_read(kind);
         if self.unanswered.len() < KINDS_MAX {
             self.unanswered.entry((server, kind.to_owned())).or_insert(Some(at));
         }
@@ -159,6 +170,7 @@ impl TestRequests {
             }
         }
         let (mut has_succeeded, mut shortfalls) = (self.has_other_data, BTreeMap::new());
+        let mut fixed_read = None;
         for ((server, kind, status), responses) in self.responses {
             let Responses { count, first, is_server_error, is_routine } = responses;
             let is_served = is_success(&status) || judging.expects(&kind, &status);
@@ -174,17 +186,27 @@ impl TestRequests {
                 shortfalls.insert(rank, (judging.without_secrets)(shortfall));
             }
             if !is_routine {
-                has_succeeded |= is_served;
+                has_succeeded |= is_served && !(self.has_asked_for_work && is_fixed_read(&kind));
+                fixed_read =
+                    fixed_read.or((is_served && is_fixed_read(&kind)).then(|| request.clone()));
                 let is_unexcused = is_server_error && judging.precedes_faults(first);
                 let entry = Entry {
                     tried: count,
                     completed: if is_served { count } else { 0 },
                     incomplete: (is_unexcused && !is_served).into(),
+                    skipped: if is_served || is_server_error { 0 } else { count },
                     note: (!is_served).then_some(status),
-                    ..Entry::default()
                 };
                 account.add(Topic::Request, &request, &entry);
             }
+        }
+        if has_succeeded {
+            let example = fixed_read.filter(|_| !self.has_asked_for_work && !self.has_other_data);
+            let text = format!(
+                "any request but a read of a fixed path, such as `{}`; a health check shows as much",
+                example.as_deref().unwrap_or_default()
+            );
+            account.count_detection("requests for work", example.is_none(), &text);
         }
         let note = shortfalls.into_values().next().filter(|_| !has_succeeded);
         let entry = Entry {
@@ -232,7 +254,7 @@ mod tests {
 
     #[test]
     fn a_request_without_any_response_is_named() {
-        let exchanges = [("GET /orders", "200"), ("POST /orders", ""), ("POST /late", "")];
+        let exchanges = [("GET /orders/*", "200"), ("POST /orders", ""), ("POST /late", "")];
         let account = account("HTTP", &exchanges, &[]);
         let failing = account.of(Topic::Request).filter(|(_, entry)| entry.completed == 0);
         assert_eq!(Vec::from_iter(failing.map(|(name, _)| name)), ["POST /orders at api"]);
@@ -245,7 +267,10 @@ mod tests {
         for (protocol, exchanges, gap) in [
             ("HTTP", &[list][..], ""),
             ("HTTP", &[list, ("GET /other", "404")], ""),
-            ("HTTP", &[list, list, order], ""),
+            ("HTTP", &[list, list, order], "got only server errors"),
+            ("HTTP", &[("GET /how-are-you", "200"), ("POST /orders", "401")], "got only errors"),
+            ("HTTP", &[list, ("GET /orders/*", "404")], "got only errors"),
+            ("HTTP", &[("POST /orders", "307")], "got only errors"),
             ("HTTP", &[list, order, ("POST /orders", "201")], ""),
             ("HTTP", &[list, order], "`POST /orders at api` always got a server error"),
             ("HTTP", &[("GET /orders", "404"), ("POST /orders", "401")], "got only errors"),
@@ -260,6 +285,14 @@ mod tests {
                 found.contains(gap) && found.is_empty() == gap.is_empty(),
                 "{exchanges:?}: {found}"
             );
+        }
+    }
+
+    #[test]
+    fn a_pass_says_if_the_tests_only_read_fixed_paths() {
+        for (kind, is_named) in [("GET /status", true), ("GET /orders/*", false)] {
+            let warnings = format!("{:?}", account("HTTP", &[(kind, "200")], &[]).warnings());
+            assert_eq!(warnings.contains("such as `GET /status at api`"), is_named, "{warnings}");
         }
     }
 
