@@ -152,6 +152,13 @@ impl SavedFailure {
         }
     }
 
+    /// Whether the program with this name is the only one of the failure that is not among these.
+    pub fn differs_only_in(&self, name: &str, current: &[ProgramFile]) -> bool {
+        let saved = super::fields(&self.text, "runs").filter_map(ProgramFile::parse);
+        let changed = saved.filter(|saved| current.iter().all(|now| now.digest != saved.digest));
+        changed.map(|file| file.path).eq([name])
+    }
+
     /// A sentence for each program of the failure that is not among these.
     pub fn missing_programs(&self, current: &[ProgramFile]) -> Vec<String> {
         let saved = super::fields(&self.text, "runs").filter_map(ProgramFile::parse);

@@ -96,3 +96,49 @@ fn a_fix_needs_the_facts_and_the_actions_of_its_failure() {
         expect(&folder, "schism replay a.schedule --target sub/x.toml", code, text);
     }
 }
+
+/// Responds with the status in its first argument to a request for an order.
+const SERVICE: &str = r#"import socket, sys
+listener = socket.create_server(("", 80))
+while True:
+    with listener.accept()[0] as peer:
+        status = sys.argv[1] if b"/orders/" in peer.recv(999) else "200"
+        peer.sendall(f"HTTP/1.0 {status} X\r\nContent-Length: 0\r\n\r\n".encode())
+"#;
+const GET: &str = r#"#!/bin/bash
+get() { exec 3<>/dev/tcp/api/80; printf 'GET %s HTTP/1.0\r\n\r\n' $1 >&3; read -r _ status _ <&3; }
+get /items/1
+get /orders/1
+"#;
+
+#[test]
+#[ignore = "needs python3"]
+fn a_fix_needs_the_result_of_the_test_that_failed() {
+    const PLAIN: &str = "[ $status != 404 ]";
+    const TAP: &str =
+        "[ $status != 404 ] || { echo 'not ok 1 - kept'; exit 1; }; echo 'ok 1 - kept'";
+    let lacks_result = "lacks a result of the test `kept`";
+    for (before, status, now, code, text) in [
+        (PLAIN, 200, PLAIN, 0, "passes now"),
+        (PLAIN, 403, PLAIN, 3, "lacks a success or the status 404 for `GET /orders/*`"),
+        (PLAIN, 404, "[ $status != 404 ] || true", 3, "only finally_kept has changed"),
+        (TAP, 200, &format!("{TAP} # edited"), 0, "passes now"),
+        (TAP, 404, "echo 'ok 1 - kept # SKIP'", 3, lacks_result),
+        (TAP, 404, "echo 'not ok 1 - kept'", 3, lacks_result),
+    ] {
+        let folder = Folder::new("result-of-test");
+        let run = |(status, test): (u16, &str), command: &str, code, text| {
+            let start = format!("python3 -S {{here}}/api.py {status}");
+            folder.file(
+                "x.toml",
+                &format!("tests = 'tests'\nroles.api = {{ port = 80, start = '{start}' }}"),
+            );
+            folder.file("api.py", SERVICE);
+            folder.file("finally_kept", &format!("{GET}{test}\n"));
+            let install = "mkdir -p tests; chmod +x finally_kept; mv finally_kept tests";
+            expect(&folder, &format!("{install}; {command}"), code, text);
+        };
+        run((404, before), &format!("{CHECK} x.toml"), 1, "finally_kept failed");
+        run((status, now), "schism replay prop*/x.toml/*.schedule --no-neighbours", code, text);
+    }
+}

@@ -11,16 +11,16 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-/// A failed test, as one format reports it.
-struct FailedTest {
+/// A test, as one format reports it.
+struct NamedTest {
     /// The names of its suites, from the outermost.
     suites: Vec<String>,
     name: String,
 }
 
-impl FailedTest {
-    fn new(name: &str) -> FailedTest {
-        FailedTest { suites: Vec::new(), name: name.trim().to_owned() }
+impl NamedTest {
+    fn new(name: &str) -> NamedTest {
+        NamedTest { suites: Vec::new(), name: name.trim().to_owned() }
     }
 
     fn full_name(&self) -> String {
@@ -29,7 +29,7 @@ impl FailedTest {
 
     /// Whether another format could have this name for the same test. Formats differ in their punctuation, and in
     /// whether a suite comes before or after the test.
-    fn resembles(&self, other: &FailedTest) -> bool {
+    fn resembles(&self, other: &NamedTest) -> bool {
         let [own, other] = [&self.name, &other.name].map(|name| {
             let words = name.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
             words.filter(|word| !word.is_empty()).collect::<Vec<&str>>()
@@ -39,10 +39,26 @@ impl FailedTest {
     }
 }
 
-/// Whether an output has a failed test in one of the exact formats.
-pub(super) fn has_report_of_failure(output: &str) -> bool {
-    !junit::read(output).failed.is_empty()
-        || (output.contains("not ok") && !tap::read(output).is_empty())
+/// The names of the tests in the exact formats of an output.
+pub(super) struct ExactResults {
+    pub passed: BTreeSet<String>,
+    pub failed: BTreeSet<String>,
+}
+
+impl ExactResults {
+    pub(super) fn read(output: &str) -> ExactResults {
+        let reports = junit::read(output);
+        let has_tap = output
+            .lines()
+            .any(|line| line.trim_start().trim_start_matches("not ").starts_with("ok"));
+        let [passed, failed] = if has_tap { tap::read(&reports.rest) } else { Default::default() };
+        let [mut passed, mut failed]: [BTreeSet<String>; 2] =
+            [(reports.passed, passed), (reports.failed, failed)]
+                .map(|(xml, tap)| xml.iter().chain(&tap).map(NamedTest::full_name).collect());
+        failed.remove(tap::UNFINISHED);
+        passed.retain(|name| !failed.contains(name));
+        ExactResults { passed, failed }
+    }
 }
 
 /// The output of a test command that has failed.
@@ -55,14 +71,15 @@ pub(super) struct SuiteOutput {
 
 impl SuiteOutput {
     pub(super) fn read(output: &str) -> SuiteOutput {
-        let junit::Reports { failed, rest, summary } = junit::read(output);
+        let junit::Reports { failed, rest, summary, .. } = junit::read(output);
         let [summaries, details] = console::read(&rest);
-        let mut tests: Vec<FailedTest> = Vec::new();
-        for mut of_format in [failed, tap::read(&rest), summaries, details] {
+        let [_, failed_in_tap] = tap::read(&rest);
+        let mut tests: Vec<NamedTest> = Vec::new();
+        for mut of_format in [failed, failed_in_tap, summaries, details] {
             of_format.retain(|test| !tests.iter().any(|better| better.resembles(test)));
             tests.append(&mut of_format);
         }
-        let names: BTreeSet<String> = tests.iter().map(FailedTest::full_name).collect();
+        let names: BTreeSet<String> = tests.iter().map(NamedTest::full_name).collect();
         SuiteOutput { failed_tests: Vec::from_iter(names), text: rest + &summary }
     }
 }

@@ -1,6 +1,6 @@
 //! Runs the user's test commands as jobs on the machine of the clients, by the rules of their kinds.
 
-use super::failed_tests::{SuiteOutput, has_report_of_failure};
+use super::failed_tests::{ExactResults, SuiteOutput};
 use crate::output::{cause_of_end, keep_line, last_lines_of};
 use crate::platform::exit_status;
 use crate::printable;
@@ -77,6 +77,8 @@ pub(super) struct TestRuns {
     /// Whether a command has not ended by itself.
     pub has_killed: bool,
     pub succeeded: u64,
+    /// See [`OwnChecks::decided_tests`](schism::trace::OwnChecks::decided_tests).
+    pub decided_tests: BTreeSet<String>,
     pub account: Account,
 }
 
@@ -218,15 +220,7 @@ impl TestRuns {
             Ending::Signal(signal) => failed(signal),
         };
         self.succeeded += u64::from(matches!(result, TestResult::Succeeded));
-        // The status decides, because a command may repeat a test until it passes.
-        if matches!(result, TestResult::Succeeded) && has_report_of_failure(&printed) {
-            let what = format!("the failed tests in the output of {name}");
-            self.account.leave_out(
-                Topic::Property,
-                &what,
-                format!("{what}, since it exited with 0"),
-            );
-        }
+        self.note_results(name, &result, &printed);
         let counts = if matches!(result, TestResult::Killed(_)) {
             self.has_killed = true;
             let cause = match deadline {
@@ -244,6 +238,22 @@ impl TestRuns {
         };
         self.account.add(Topic::Command, name, &counts);
         Some((test, result))
+    }
+
+    /// Notes the tests that the output of a command names.
+    fn note_results(&mut self, command: &str, result: &TestResult, printed: &str) {
+        let ExactResults { passed, failed } = ExactResults::read(printed);
+        self.decided_tests.extend(passed);
+        match result {
+            TestResult::Failed(..) => self.decided_tests.extend(failed),
+            // The status decides, because a command may repeat a test until it passes.
+            TestResult::Succeeded if !failed.is_empty() => {
+                let what = format!("the failed tests in the output of {command}");
+                let sentence = format!("{what}, since it exited with 0");
+                self.account.leave_out(Topic::Property, &what, sentence);
+            }
+            _ => {}
+        }
     }
 }
 

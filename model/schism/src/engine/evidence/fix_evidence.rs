@@ -11,7 +11,7 @@ use schism_core::schedule::{Action, Schedule};
 use schism_core::warning::WarningKind;
 use schism_history::verdict::{CRASH, Failure, SANITIZER_REPORT, Verdict};
 use schism_properties::judge::membership::unprovable_clauses;
-use schism_recording::behaviour::{Account, Topic};
+use schism_recording::behaviour::{Account, Entry, Topic};
 use schism_recording::observation::observe;
 use schism_recording::trace::{
     ASSERTION_PROPERTY, Detector, JUDGE_PROPERTY, Recording, TEST_PROPERTY, Trace,
@@ -31,6 +31,10 @@ const FOUND_BY: &str = "found-by";
 
 /// The start of the entry for a kind of request in the record.
 const SUCCESS: &str = "a successful ";
+/// The parts of the entry for a kind of request that the service has only rejected: the status, and the kind.
+const REJECTION: [&str; 2] = ["a success or the status ", " for "];
+/// The start of the entry for a test that TAP or JUnit XML names.
+const RESULT: &str = "a result of the test ";
 /// The record has at most this number of kinds of request.
 const REQUESTS_MAX: usize = 12;
 const SANITIZER: &str = "a build with a sanitizer";
@@ -41,10 +45,14 @@ fn detector<'a>(failure: &Failure, trace: &'a Trace<AnyNode>) -> Option<&'a Dete
     detectors.iter().find(|it| it.clause == failure.wide_clause())
 }
 
+/// The name of the test command that has found a failure.
+fn failed_command(failure: &Failure) -> Option<&str> {
+    failure.wide_clause().strip_suffix(" fails").filter(|_| failure.property == TEST_PROPERTY)
+}
+
 /// Why the test that has failed, or one that may lead to the failed assertion, has not run to its end.
 pub(crate) fn unfinished_check(saved: &Failure, trace: &Trace<AnyNode>) -> Option<String> {
-    let failed_test =
-        saved.wide_clause().strip_suffix(" fails").filter(|_| saved.property == TEST_PROPERTY);
+    let failed_test = failed_command(saved);
     let is_needed = |name: &str| saved.property == ASSERTION_PROPERTY || failed_test == Some(name);
     let commands = || trace.remarks.account.of(Topic::Command).filter(|(name, _)| is_needed(name));
     if let Some((name, entry)) = commands().find(|(_, entry)| entry.incomplete > 0) {
@@ -54,13 +62,48 @@ pub(crate) fn unfinished_check(saved: &Failure, trace: &Trace<AnyNode>) -> Optio
     skipped.map(|name| format!("the test {name}, which had failed, did not run"))
 }
 
-/// The entries for the kinds of request that have succeeded in a run. They name no service, since that can be renamed.
+/// A kind of request without its service, since that can be renamed.
+fn kind_of_request(name: &str) -> &str {
+    name.rsplit_once(" at ").map_or(name, |(kind, _)| kind)
+}
+
+/// The entries for the kinds of request that have succeeded in a run.
 fn successes(trace: &Trace<AnyNode>) -> BTreeSet<String> {
     let account = run_account(trace);
     let entries = account.of(Topic::Operation).chain(account.of(Topic::Request));
     let names = entries.filter(|(_, entry)| entry.completed > 0).map(|(name, _)| name);
-    let kinds = names.map(|name| name.rsplit_once(" at ").map_or(name, |(kind, _)| kind));
-    kinds.map(|kind| format!("{SUCCESS}`{kind}`")).collect()
+    names.map(|name| format!("{SUCCESS}`{}`", kind_of_request(name))).collect()
+}
+
+/// Whether two entries differ only in the last segment of a path, which may be an id that consists of letters.
+fn are_siblings(one: &str, other: &str) -> bool {
+    let [one, other] = [one, other].map(|entry| entry.rsplit_once('/').map(|(parent, _)| parent));
+    one.is_some_and(|parent| parent.contains('/')) && one == other
+}
+
+/// The entries for the kinds of request that a run has only seen rejected. A test may have failed because of such a
+/// response, as it does if it cannot find what it has stored.
+fn rejections(failure: &Failure, trace: &Trace<AnyNode>) -> Vec<String> {
+    let is_found_by_test = [TEST_PROPERTY, ASSERTION_PROPERTY].contains(&&*failure.property);
+    let requests = trace.remarks.account.of(Topic::Request).filter(|_| is_found_by_test);
+    let rejected = requests.filter(|(_, it)| it.completed == 0 && it.skipped == it.tried);
+    let [start, middle] = REJECTION;
+    let describe = |(name, entry): (&str, &Entry)| {
+        Some(format!("{start}{}{middle}`{}`", entry.note.as_ref()?, kind_of_request(name)))
+    };
+    rejected.filter_map(describe).collect()
+}
+
+/// Whether a run sends the request of such an entry, and gets only other errors.
+fn has_other_errors(rejection: &str, account: &Account) -> bool {
+    let [start, middle] = REJECTION;
+    let parts = rejection.strip_prefix(start).and_then(|rest| rest.split_once(middle));
+    let Some((status, kind)) = parts else { return false };
+    let requests = account.of(Topic::Request);
+    let mut sent =
+        requests.filter(|(name, _)| kind_of_request(name) == kind.trim_matches('`')).peekable();
+    sent.peek().is_some()
+        && sent.all(|(_, entry)| entry.completed == 0 && entry.note.as_deref() != Some(status))
 }
 
 /// The number of logs whose facts could break the clause of a failure of the reference model.
@@ -94,6 +137,7 @@ pub(crate) fn evidence_comments(
     });
     let finder = finder.map(|property| format!("# {FOUND_BY} {}\n", property.name()));
     let requests = successes(trace).into_iter().take(REQUESTS_MAX);
+    let requests = requests.chain(rejections(failure, trace).into_iter().take(REQUESTS_MAX));
     let needs = inputs(subject, failure, trace).into_iter().chain(requests);
     let needs = needs.map(|input| format!("# {NEEDS}  {input}\n"));
     let failed = trace.remarks.account.of(Topic::Action).filter(|(_, it)| it.completed < it.tried);
@@ -138,8 +182,15 @@ pub(crate) fn missing_check(
         }
     }
     let account = run_account(trace);
-    if let Some(input) = missing_input(subject, (saved, failure), trace) {
+    let rejection = || fields(&saved.text, NEEDS).find(|it| has_other_errors(it, &account));
+    let input = missing_input(subject, (saved, failure), trace);
+    if let Some(input) = input.as_deref().or_else(rejection) {
         return Some(format!("it failed `{failure}`, and this run lacks {input}"));
+    }
+    if let Some(command) = changed_test(subject, (saved, failure)) {
+        return Some(format!(
+            "it failed `{failure}`, and of its programs only {command} has changed, which may no longer detect the bug"
+        ));
     }
     let is_exit = [CRASH, "a node ends by itself"].contains(&failure.wide_clause());
     let mut warnings = trace.remarks.warnings.iter();
@@ -151,6 +202,16 @@ pub(crate) fn missing_check(
     })?;
     let error = entry.note.as_deref().unwrap_or("it did not end");
     Some(format!("the failure needs the action {name}, which did not succeed: {error}"))
+}
+
+/// The failed test command, if it is the only program that has changed, and has no report that shows its results.
+fn changed_test<'a>(
+    subject: &Subject<AnyNode>,
+    (saved, failure): (&SavedFailure, &'a Failure),
+) -> Option<&'a str> {
+    let (command, programs) = (failed_command(failure)?, subject.programs.as_ref()?);
+    let has_report = fields(&saved.text, NEEDS).any(|it| it.starts_with(RESULT));
+    (!has_report && saved.differs_only_in(command, programs.files())).then_some(command)
 }
 
 /// Whether a run finds this failure by itself, without a property.
@@ -188,6 +249,11 @@ fn inputs(subject: &Subject<AnyNode>, failure: &Failure, trace: &Trace<AnyNode>)
         {
             vec![EVALUATION.to_owned()]
         }
+        TEST_PROPERTY => {
+            let decided = &trace.remarks.own_checks.decided_tests;
+            let test = failure.detail().filter(|test| decided.contains(*test));
+            Vec::from_iter(test.map(|test| format!("{RESULT}`{test}`")))
+        }
         _ => detector(failure, trace).map(|it| it.uses.clone()).unwrap_or_default(),
     }
 }
@@ -203,7 +269,8 @@ fn missing_input(
 ) -> Option<String> {
     // The explanation at the top of a file can have a line that begins with the same word.
     let is_entry = |it: &&str| {
-        it.trim_start_matches(SUCCESS).starts_with('`') || [EVALUATION, SANITIZER].contains(it)
+        it.trim_start_matches(SUCCESS).trim_start_matches(RESULT).starts_with('`')
+            || [EVALUATION, SANITIZER].contains(it)
     };
     let (requests, mut recorded): (Vec<&str>, Vec<&str>) =
         fields(&saved.text, NEEDS).filter(is_entry).partition(|it| it.starts_with(SUCCESS));
@@ -244,7 +311,11 @@ fn missing_input(
     };
     let (inputs, successes) = (inputs(subject, failure, trace), successes(trace));
     let input = recorded.into_iter().find(|needed| !inputs.iter().any(|it| it == needed));
-    let request = requests.into_iter().find(|needed| !successes.contains(*needed));
+    let is_shown = |needed: &str| {
+        let mut new = successes.iter().filter(|it| !requests.contains(&it.as_str()));
+        successes.contains(needed) || new.any(|it| are_siblings(it, needed))
+    };
+    let request = requests.iter().copied().find(|needed| !is_shown(needed));
     input.or(minimum).or(request).map(str::to_owned)
 }
 

@@ -1,6 +1,6 @@
 //! Guesses the failed tests from the lines that test runners print for people.
 
-use super::FailedTest;
+use super::NamedTest;
 use regex::Regex;
 use std::sync::LazyLock;
 
@@ -47,7 +47,7 @@ fn names_in<'a>(output: &'a str, format: &'a Regex) -> impl Iterator<Item = &'a 
 }
 
 /// The tests in summaries, and those in other lines.
-pub(super) fn read(output: &str) -> [Vec<FailedTest>; 2] {
+pub(super) fn read(output: &str) -> [Vec<NamedTest>; 2] {
     static SUMMARY: LazyLock<Regex> = LazyLock::new(|| pattern(&SUMMARIES.join("|")));
     static DETAIL: LazyLock<Regex> = LazyLock::new(|| pattern(&DETAILS.join("|")));
     static OF_NODE: LazyLock<Regex> = LazyLock::new(|| pattern(r"^✖ (.+) \([0-9.]+ms\)$"));
@@ -56,8 +56,8 @@ pub(super) fn read(output: &str) -> [Vec<FailedTest>; 2] {
     let summaries = names_in(output, &SUMMARY).chain(names_in(of_node, &OF_NODE));
     let details = names_in(output, &DETAIL).chain(listed_by_cargo(output)).map(without_annotations);
     [
-        summaries.chain(failed_in_go(output)).map(FailedTest::new).collect(),
-        details.map(FailedTest::new).collect(),
+        summaries.chain(failed_in_go(output)).map(NamedTest::new).collect(),
+        details.map(NamedTest::new).collect(),
     ]
 }
 

@@ -1,12 +1,13 @@
 //! Reads the JUnit XML reports that a test command has printed.
 
-use super::FailedTest;
+use super::NamedTest;
 use roxmltree::{Document, Node};
 
 /// The content of the reports in an output.
 #[derive(Default)]
 pub(super) struct Reports {
-    pub failed: Vec<FailedTest>,
+    pub passed: Vec<NamedTest>,
+    pub failed: Vec<NamedTest>,
     /// The output without the reports. One that is not well-formed stays in it.
     pub rest: String,
     /// A line for each failed test, with its message.
@@ -26,8 +27,12 @@ pub(super) fn read(mut output: &str) -> Reports {
         let declaration = before.rfind("<?xml").filter(|_| before.trim_end().ends_with("?>"));
         reports.rest.push_str(&before[..declaration.unwrap_or(start)]);
         for case in document.descendants().filter(|node| node.has_tag_name("testcase")) {
-            let Some(problem) = problem_of(case) else { continue };
             let test = name_of(case);
+            let Some(problem) = problem_of(case) else {
+                let is_skipped = case.children().any(|child| child.has_tag_name("skipped"));
+                reports.passed.extend((!is_skipped).then_some(test));
+                continue;
+            };
             let message = problem.attribute("message").or(problem.text()).unwrap_or_default();
             let message = message.trim().lines().next().unwrap_or_default();
             reports.summary.extend(["FAILED ", &test.full_name(), " - ", message, "\n"]);
@@ -54,7 +59,7 @@ fn problem_of<'a, 'input>(case: Node<'a, 'input>) -> Option<Node<'a, 'input>> {
     child("failure").filter(|_| child("skipped").is_none()).or_else(|| child("error"))
 }
 
-fn name_of(case: Node<'_, '_>) -> FailedTest {
+fn name_of(case: Node<'_, '_>) -> NamedTest {
     let mut name = case.attribute("name").unwrap_or("a test without a name");
     if name.starts_with("test") && name.ends_with(']') {
         // The parameters of pytest can be random.
@@ -62,7 +67,7 @@ fn name_of(case: Node<'_, '_>) -> FailedTest {
     }
     let suites = case.ancestors().filter(|node| node.has_tag_name("testsuite"));
     let outwards = case.attribute("classname").into_iter();
-    let mut test = FailedTest::new(name);
+    let mut test = NamedTest::new(name);
     for part in outwards.chain(suites.filter_map(|suite| suite.attribute("name"))).map(str::trim) {
         // Many runners repeat the suite in the class, or the class in the name.
         if !test.suites.first().unwrap_or(&test.name).starts_with(part) && !is_placeholder(part) {

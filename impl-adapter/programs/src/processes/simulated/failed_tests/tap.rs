@@ -1,24 +1,25 @@
-//! Reads the failed tests of the [Test Anything Protocol](https://testanything.org/tap-version-14-specification.html).
+//! Reads the results of the [Test Anything Protocol](https://testanything.org/tap-version-14-specification.html).
 //!
 //! The parsers on crates.io need a whole document. Here, TAP is mixed with other output, and may be cut off.
 
-use super::FailedTest;
+use super::NamedTest;
 use regex::Regex;
 use std::sync::LazyLock;
 
 /// Stands for the tests of a suite that has ended early, so that a mark for its failed tests does not hide that.
-const UNFINISHED: &str = "(the tests that did not run)";
+pub(super) const UNFINISHED: &str = "(the tests that did not run)";
 
 fn pattern(text: &str) -> Regex {
     Regex::new(text).expect("it is valid")
 }
 
-pub(super) fn read(output: &str) -> Vec<FailedTest> {
+/// The tests that have passed, and those that have failed. A test with a directive is in neither list.
+pub(super) fn read(output: &str) -> [Vec<NamedTest>; 2] {
     static POINT: LazyLock<Regex> =
         LazyLock::new(|| pattern(r"^(not )?ok(?: +([0-9]+))?(?: -)?( .*)?$"));
     static PLAN: LazyLock<Regex> = LazyLock::new(|| pattern(r"^1\.\.([0-9]+)(?: +#.*)?$"));
-    // Each failed test has the indentation of its outermost suite so far.
-    let mut failed: Vec<(usize, FailedTest)> = Vec::new();
+    // Each test has the indentation of its outermost suite so far, and whether it has failed.
+    let mut tests: Vec<(usize, bool, NamedTest)> = Vec::new();
     let (mut planned, mut ended, mut has_bailed_out) = (0_u64, 0, false);
     for (depth, line) in without_diagnostics(output) {
         has_bailed_out |= line.starts_with("Bail out!");
@@ -32,23 +33,29 @@ pub(super) fn read(output: &str) -> Vec<FailedTest> {
             name = format!("test {}", point.get(2).map_or("without a name", |it| it.as_str()));
         }
         // Subtests are indented, and come before the result of their suite.
-        let subtests = failed.iter().rev().take_while(|(other, _)| *other > depth).count();
-        let first = failed.len() - subtests;
+        let subtests = tests.iter().rev().take_while(|(other, ..)| *other > depth).count();
+        let first = tests.len() - subtests;
         if is_excused {
-            failed.truncate(first);
+            tests.truncate(first);
             continue;
         }
-        for (indentation, test) in &mut failed[first..] {
+        for (indentation, _, test) in &mut tests[first..] {
             *indentation = depth;
             test.suites.insert(0, name.clone());
         }
-        if subtests == 0 && point.get(1).is_some() {
-            failed.push((depth, FailedTest::new(&name)));
+        if !tests[first..].iter().any(|(_, has_failed, _)| *has_failed) {
+            tests.push((depth, point.get(1).is_some(), NamedTest::new(&name)));
         }
     }
-    let is_unfinished = has_bailed_out || ended < planned;
-    let rest = (is_unfinished && !failed.is_empty()).then(|| FailedTest::new(UNFINISHED));
-    failed.into_iter().map(|(_, test)| test).chain(rest).collect()
+    let mut results = [Vec::new(), Vec::new()];
+    for (_, has_failed, test) in tests {
+        results[usize::from(has_failed)].push(test);
+    }
+    let [passed, mut failed] = results;
+    if has_bailed_out || ended < planned {
+        failed.extend((!failed.is_empty()).then(|| NamedTest::new(UNFINISHED)));
+    }
+    [passed, failed]
 }
 
 /// Each line with its indentation, except for the YAML blocks after test points. They can quote any text.

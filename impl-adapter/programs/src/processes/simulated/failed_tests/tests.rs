@@ -90,3 +90,15 @@ FAILED a.py::Bank::test_a[1]
     let text = SuiteOutput::read(pytest).text;
     assert!(text.starts_with("..F\n") && text.ends_with("a.Bank > test_a - 1 < 2\n"), "{text}");
 }
+
+#[test]
+fn a_skipped_test_has_neither_passed_nor_failed() {
+    let tap = "  ok 1 - a\n  ok 2 - b # SKIP\nok 1 - suite\nnot ok 2 - c\nnot ok 3 - d # TODO";
+    let xml = r#"<testsuite name="suite"><testcase name="a"/><testcase name="b"><skipped/></testcase>
+        </testsuite><testsuite><testcase name="c"><failure/></testcase></testsuite>"#;
+    for (output, expected) in [(tap, "suite, suite > a"), (xml, "suite > a")] {
+        let super::ExactResults { passed, failed } = super::ExactResults::read(output);
+        assert_eq!(Vec::from_iter(passed).join(", "), expected);
+        assert_eq!(Vec::from_iter(failed), ["c"]);
+    }
+}
