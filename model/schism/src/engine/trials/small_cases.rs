@@ -83,11 +83,12 @@ fn enumerate(engine: &Engine) -> Enumeration<AnyOp> {
     let corpus = engine.settings.corpus.as_deref().map(corpus::read).unwrap_or_default();
     with_case_source(subject, |source| {
         let start = Time::ZERO + engine.settings.warm_up.max(timeouts.startup);
+        let threads = engine.runner().watcher().map(|it| it.thread_traits());
         let observe = |schedule: &Schedule<AnyOp>| observe(engine, schedule, Some(BASE_EVENTS_MAX));
         let survey = Survey {
             source,
             shape,
-            scales: &Scales { start, ..Scales::new(source, shape, timeouts) },
+            scales: &Scales { start, threads, ..Scales::new(source, shape, timeouts) },
             timeouts,
             timing,
             parts: engine.runner().watcher().map(|it| it.traits().parts).unwrap_or_default(),
