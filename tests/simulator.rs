@@ -2,6 +2,7 @@
 
 mod continuation;
 mod dependency;
+mod directory;
 mod echo;
 mod ending;
 mod events;

@@ -1,7 +1,7 @@
 //! The handle through which a node uses its files. Writes and syncs take effect in order with the
 //! node's other effects; reads see the node's own unsynced writes.
 //!
-//! There are two kinds of files. A **log** is a sequence of bytes that only grows. A **cell** is a
+//! There are two kinds of files. A **log** is a sequence of bytes that grows at its end. A **cell** is a
 //! small value that is always replaced as a whole. [`Disk::read`] and [`Disk::get`] read both kinds.
 
 use crate::node::{Effect, Io, Node};
@@ -11,6 +11,9 @@ use stored_files::{
     Content, DamageLocator, File, NO_FILE, OperationDescriber, PowerLoser, WriteFault,
 };
 
+mod description;
+mod directory;
+mod names;
 mod stored_files;
 
 pub use stored_files::ChangedLogs;
@@ -86,8 +89,9 @@ impl<'a, N: Node> Disk<'a, N> {
         self.put_value(cell, value, false)
     }
 
-    /// Makes everything written to a file so far survive a power loss. The node's later effects
+    /// Makes everything written to a file so far survive a power loss, and its name too. The node's later effects
     /// wait until the sync is done. If the disk fails, the node goes down here.
+    #[doc(alias("fsync", "flush"))]
     pub fn sync(self, file: &str) {
         // On an error the node goes down, so there is nobody to return it to.
         let _ = self.start_sync(file, None, true);
@@ -322,6 +326,9 @@ impl<'a, N: Node> Disk<'a, N> {
             }
             self.io.push(Effect::DiskFault { step, stops });
             return Err(DiskError::Failed);
+        }
+        if self.io.stored_files.directory_cell.is_some() {
+            self.io.disk().sync_names(Some(name));
         }
         self.io.push(Effect::Sync { file, upto, token });
         Ok(())

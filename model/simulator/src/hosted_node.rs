@@ -172,14 +172,15 @@ impl<N: Node> HostedNode<N> {
             }
             Effect::Disarm(timer) => HostEffect::Disarm(timer),
             Effect::Write { file, upto } => {
-                let (name, bytes) = (files.name(file).to_owned(), files.bytes(file, upto).to_vec());
+                let (name, bytes) =
+                    (files.stored_name(file).to_owned(), files.bytes(file, upto).to_vec());
                 let is_cell = files.is_cell(file);
                 files.mark_written(file, upto);
                 HostEffect::Write { file: name, bytes, is_cell }
             }
             Effect::Sync { file, upto, token } => {
                 files.mark_synced(file, upto);
-                let name = files.has(file).then(|| files.name(file).to_owned());
+                let name = files.has(file).then(|| files.stored_name(file).to_owned());
                 HostEffect::Sync { file: name, token }
             }
             Effect::RecordFact(fact) => HostEffect::RecordFact(fact),

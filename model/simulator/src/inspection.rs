@@ -103,7 +103,7 @@ impl<N: Node> Default for FileWriter<N> {
 /// Writes each log and each cell as a file.
 fn write_plain_files<N: Node>(io: &mut Io<N>, folder: &Path) -> io::Result<()> {
     for index in 0..io.stored_files.files.len() {
-        let name = io.stored_files.name(index).to_owned();
+        let Some(name) = io.stored_files.visible_name(index).map(str::to_owned) else { continue };
         // No name may lead out of the folder.
         let escaped = name.replace('%', "%25").replace('/', "%2F").replace('\\', "%5C");
         let is_special = ["", ".", ".."].contains(&&*escaped);

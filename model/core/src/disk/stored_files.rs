@@ -6,6 +6,7 @@
 //! cell is the number of values ever put into it.
 
 use super::DiskError;
+use super::directory::{DIRECTORY, Directory};
 use crate::fault::{DiskFault, FilePattern, KeptData, KeptPages};
 use schism_history::seed::Seed;
 use std::collections::BTreeMap;
@@ -23,6 +24,8 @@ pub struct StoredFiles {
     pub damage_locator: Option<DamageLocator>,
     /// Descriptions of damage that were not recorded yet.
     pub damages: Vec<String>,
+    /// The index of the [`DIRECTORY`], if there is one.
+    pub(super) directory_cell: Option<usize>,
 }
 
 pub(crate) type OperationDescriber = fn(&str, Option<&[u8]>) -> Vec<String>;
@@ -104,6 +107,7 @@ impl File {
         let unsynced = self.written.saturating_sub(self.synced);
         match (kept, &self.content) {
             (KeptData::Percent(percent), _) => self.synced + percentage(unsynced, percent),
+            (KeptData::Pages(_), _) if self.name == DIRECTORY => self.written,
             // A cell counts as one page.
             (KeptData::Pages(pages), Content::Cell(_)) => {
                 self.synced + if pages.keeps(0) { unsynced } else { 0 }
@@ -134,8 +138,10 @@ impl File {
         len
     }
 
-    fn is_among(&self, files: Option<&FilePattern>) -> bool {
-        files.is_none_or(|files| files.matches(&self.name))
+    /// The value that a cell had at a length, unless it is dropped.
+    pub(super) fn value_at(&self, len: usize) -> Option<&[u8]> {
+        let Content::Cell(values) = &self.content else { return None };
+        values.get(len.checked_sub(self.dropped + 1)?).map(Vec::as_slice)
     }
 
     /// Cuts the file back to a length that it had before.
@@ -219,22 +225,79 @@ impl StoredFiles {
         }
     }
 
-    pub(crate) fn find(&self, name: &str) -> Option<usize> {
+    /// The directory at one of the lengths of its cell.
+    fn directory_at(&self, len: fn(&File) -> usize) -> Directory<'_> {
+        let cell = self.directory_cell.map(|index| &self.files[index]);
+        cell.and_then(|cell| cell.value_at(len(cell))).map(Directory::parse).unwrap_or_default()
+    }
+
+    /// The directory as the node sees it.
+    pub(super) fn directory(&self) -> Directory<'_> {
+        let mut directory = self.directory_at(File::len);
+        // A change is also durable if it has survived a power loss.
+        directory.synced = directory.synced.max(self.directory_at(|cell| cell.synced).len());
+        directory
+    }
+
+    /// The number of changes of the directory that a power loss could undo.
+    pub(super) fn unsynced_names(&self) -> usize {
+        self.directory_at(File::len)
+            .len()
+            .saturating_sub(self.directory_at(|cell| cell.synced).len())
+    }
+
+    pub(super) fn unused_name(&self) -> String {
+        self.directory().unused_name(|name| self.find_stored(name).is_some())
+    }
+
+    /// The name under which a file is stored. A rename does not change it.
+    pub fn stored_name(&self, file: usize) -> &str {
+        &self.files[file].name
+    }
+
+    /// The name by which the node reaches a file; `None` if it was deleted or replaced.
+    pub fn visible_name(&self, file: usize) -> Option<&str> {
+        self.directory_at(File::len).name_of(&self.files.get(file)?.name)
+    }
+
+    /// The stored file that has this name now.
+    #[inline]
+    fn resolve<'a>(&'a self, name: &'a str) -> &'a str {
+        if self.directory_cell.is_none() {
+            name
+        } else {
+            self.directory_at(File::len).stored_name(name)
+        }
+    }
+
+    fn find_stored(&self, name: &str) -> Option<usize> {
         self.files.iter().position(|file| file.name == name)
     }
 
+    pub(crate) fn find(&self, name: &str) -> Option<usize> {
+        self.find_stored(self.resolve(name))
+    }
+
+    fn is_among(&self, file: usize, files: Option<&FilePattern>) -> bool {
+        self.visible_name(file).is_some_and(|name| files.is_none_or(|files| files.matches(name)))
+    }
+
     pub(crate) fn file(&mut self, name: &str, empty: fn() -> Content) -> usize {
-        self.find(name).unwrap_or_else(|| {
-            let name = name.to_owned();
-            let (content, snapshot) = (empty(), FileSnapshot::Nothing);
-            self.files.push(File { name, content, written: 0, synced: 0, dropped: 0, snapshot });
-            self.files.len() - 1
-        })
+        self.find(name).unwrap_or_else(|| self.add(self.resolve(name).to_owned(), empty()))
+    }
+
+    fn add(&mut self, name: String, content: Content) -> usize {
+        let snapshot = FileSnapshot::Nothing;
+        self.files.push(File { name, content, written: 0, synced: 0, dropped: 0, snapshot });
+        self.files.len() - 1
     }
 
     /// Adds a file that a node outside the simulator finds on its real disk. All of it is durable.
     pub fn load(&mut self, name: &str, bytes: Vec<u8>, is_cell: bool) {
-        let index = self.file(name, || Content::Log(Vec::new()));
+        let index = self
+            .find_stored(name)
+            .unwrap_or_else(|| self.add(name.to_owned(), Content::Log(Vec::new())));
+        self.directory_cell = self.directory_cell.or((name == DIRECTORY).then_some(index));
         let content = if is_cell { Content::Cell(vec![bytes]) } else { Content::Log(bytes) };
         let file = &mut self.files[index];
         (file.content, file.dropped) = (content, 0);
@@ -250,8 +313,10 @@ impl StoredFiles {
         self.files.get(file).is_some_and(|file| matches!(file.content, Content::Cell(_)))
     }
 
+    /// The name of a file for a report, after the effects that have been carried out.
     pub fn name(&self, file: usize) -> &str {
-        self.files.get(file).map_or("nothing", |file| &file.name)
+        let Some(File { name, .. }) = self.files.get(file) else { return "nothing" };
+        self.directory_at(|cell| cell.written).name_of(name).unwrap_or(name)
     }
 
     /// Carries out a write effect: from now on the data survives a process crash.
@@ -310,6 +375,9 @@ impl StoredFiles {
     pub fn lose_power(&mut self, kept: KeptData, describes: bool) -> ChangedLogs {
         let changed = self.power_loser.map(|lose| lose(&self.logs(), kept, describes));
         let mut changed = changed.unwrap_or_default();
+        let names = (0..self.files.len()).filter(|_| describes);
+        let names: Vec<Option<String>> =
+            names.map(|file| self.visible_name(file).map(str::to_owned)).collect();
         for (index, file) in self.files.iter_mut().enumerate() {
             let (len, added) = changed.ends.remove(&index).unwrap_or_else(|| match kept {
                 KeptData::Pages(pages) if pages.leaves_zeros() => {
@@ -318,15 +386,17 @@ impl StoredFiles {
                 _ => (file.kept_len(kept), Vec::new()),
             });
             if describes && self.power_loser.is_none() && len < file.len() {
-                changed.lost.push(match file.content {
-                    Content::Log(_) => format!(
-                        "`{}`: the power loss cut it from {} to {len} bytes",
-                        file.name,
+                changed.lost.extend(match (&names[index], &file.content) {
+                    (Some(name), Content::Log(_)) => Some(format!(
+                        "`{name}`: the power loss cut it from {} to {len} bytes",
                         file.len()
-                    ),
-                    Content::Cell(_) => {
-                        format!("`{}`: the power loss undid its last write", file.name)
+                    )),
+                    (Some(name), Content::Cell(_)) => {
+                        Some(format!("`{name}`: the power loss undid its last write"))
                     }
+                    (None, _) => (file.name == DIRECTORY).then(|| {
+                        "the power loss undid a rename, a deletion or a truncation".to_owned()
+                    }),
                 });
             }
             if !added.is_empty() && matches!(file.snapshot, FileSnapshot::Log(old) if old > len) {
@@ -375,6 +445,7 @@ impl StoredFiles {
     /// Removes all files.
     pub fn wipe(&mut self) {
         self.files.clear();
+        self.directory_cell = None;
     }
 
     /// Whether the logs record the changes of real files, and are no files themselves.
@@ -409,7 +480,7 @@ impl StoredFiles {
 
     /// The indexes of the files that match a pattern, or of all.
     fn select(&self, files: Option<&FilePattern>) -> Vec<usize> {
-        (0..self.files.len()).filter(|file| self.files[*file].is_among(files)).collect()
+        (0..self.files.len()).filter(|file| self.is_among(*file, files)).collect()
     }
 
     /// Empties one of these files. `nth` counts from 1 and wraps around.
@@ -420,9 +491,8 @@ impl StoredFiles {
         }
         let selected = self.select(files);
         if let Some(index) = (nth.max(1) as usize - 1).checked_rem(selected.len()) {
-            let file = &mut self.files[selected[index]];
-            self.damages.push(format!("`{}`: all of it was lost", file.name));
-            file.empty();
+            self.damages.push(format!("`{}`: all of it was lost", self.name(selected[index])));
+            self.files[selected[index]].empty();
         }
     }
 
@@ -433,17 +503,18 @@ impl StoredFiles {
             return self.damage_real_file(DiskFault::Flips { bit }, files);
         }
         let durable = |file: &File| match &file.content {
-            _ if !file.is_among(files) => 0,
             Content::Log(_) => file.synced,
             Content::Cell(values) if file.synced > file.dropped => {
                 values[file.synced - file.dropped - 1].len()
             }
             Content::Cell(_) => 0,
         };
-        let all: usize = self.files.iter().map(durable).sum();
+        let selected = self.select(files);
+        let all: usize = selected.iter().map(|file| durable(&self.files[*file])).sum();
         let Some(bit) = bit.checked_rem(8 * all as u64) else { return false };
         let mut index = (bit / 8) as usize;
-        for file in &mut self.files {
+        for number in selected {
+            let file = &mut self.files[number];
             let len = durable(file);
             if index < len {
                 file.keep_snapshot();
@@ -453,7 +524,7 @@ impl StoredFiles {
                 };
                 bytes[index] ^= 1 << (bit % 8);
                 let place = format!("bit {} of the byte at offset {index}", bit % 8);
-                self.damages.push(format!("`{}`: {place} was flipped", file.name));
+                self.damages.push(format!("`{}`: {place} was flipped", self.name(number)));
                 return true;
             }
             index -= len;
@@ -526,14 +597,14 @@ impl StoredFiles {
             self.shorten(file, old_len, kept_percent);
             return Some(WriteFault::Fails { step, fault });
         }
-        let may_hit = self.files[file].is_among(faults.corrupted_files.as_ref());
-        let (step, corruption, seed) = faults.corruption.take_if(|_| may_hit)?;
+        let may_hit = self.is_among(file, self.faults.as_ref()?.corrupted_files.as_ref());
+        let (step, corruption, seed) = self.faults.as_mut()?.corruption.take_if(|_| may_hit)?;
         let damage = match corruption {
             SilentCorruption::Torn => self.tear(file, old_len),
             SilentCorruption::Misdirected => self.misdirect(file, old_len, seed),
         };
         if !self.records_real_files() {
-            self.damages.push(format!("`{}`: a write {damage}", self.files[file].name));
+            self.damages.push(format!("`{}`: a write {damage}", self.name(file)));
         }
         Some(WriteFault::Corrupts { step })
     }
