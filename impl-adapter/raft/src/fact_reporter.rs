@@ -1,8 +1,7 @@
-//! Reports the facts of a Raft node that have changed since its last report. The caller must sync
-//! first, because the facts claim that the term, the vote and the entries are durable.
+//! Reports the detailed facts of a Raft node, which a run needs to compare it with the Raft reference model. The
+//! durable log reports the others.
 //!
-//! If a run records every message, this also translates the library's messages into those of the
-//! Raft reference model. Some of them don't exist in Raft itself:
+//! Some of the library's messages don't exist in Raft itself:
 //!
 //! - A snapshot means the whole log up to an index.
 //! - A heartbeat carries the commit index.
@@ -10,87 +9,12 @@
 //! - A pre-vote request carries the commit index, and a refusal the term of the refusing node.
 //!   Neither promises anything.
 
-use crate::node_id;
 use crate::state_machine::Command;
 use ::raft::eraftpb::{Entry, Message, MessageType};
 use schism::fact::{self, ProtocolMessage};
 use schism::seed::StableHasher;
 use schism::{Fact, Io, Node, NodeId};
 use std::hash::Hasher;
-
-/// The last reports of a node in this incarnation.
-#[derive(Clone, Copy, Default, Debug)]
-pub(crate) struct FactReporter {
-    term: u64,
-    vote: u64,
-    leads: bool,
-    commit: u64,
-    candidate_term: u64,
-}
-
-impl FactReporter {
-    /// Whether this term and vote have not been reported yet.
-    #[inline]
-    #[must_use]
-    pub(crate) const fn is_unreported(&self, term: u64, vote: u64) -> bool {
-        term != self.term || vote != self.vote
-    }
-
-    /// Reports the durable term and vote, if they have changed.
-    #[inline]
-    pub(crate) fn report_term<N: Node>(&mut self, term: u64, vote: u64, io: &mut Io<N>) {
-        if self.is_unreported(term, vote) {
-            (self.term, self.vote) = (term, vote);
-            io.record_fact(Fact::Term { term, vote: node_id(vote) });
-        }
-    }
-
-    /// Forgets all reports and repeats the last one of term and vote.
-    pub(crate) fn repeat_term<N: Node>(&mut self, io: &mut Io<N>) {
-        let FactReporter { term, vote, candidate_term, .. } = std::mem::take(self);
-        self.candidate_term = candidate_term;
-        self.report_term(term, vote, io);
-    }
-
-    /// Reports that the node has become a candidate, once per term.
-    #[inline]
-    pub(crate) fn report_candidate<N: Node>(
-        &mut self,
-        is_candidate: bool,
-        term: u64,
-        io: &mut Io<N>,
-    ) {
-        if is_candidate && term > self.candidate_term {
-            self.candidate_term = term;
-            io.record_fact(Fact::BecameCandidate { term });
-        }
-    }
-
-    /// Reports that the node has become leader.
-    #[inline]
-    pub(crate) fn report_leader<N: Node>(&mut self, leads: bool, term: u64, io: &mut Io<N>) {
-        if leads && !self.leads {
-            io.record_fact(Fact::Elected { term });
-        }
-        self.leads = leads;
-    }
-
-    /// Reports the commit index, if it has grown.
-    #[inline]
-    pub(crate) fn report_commit<N: Node>(&mut self, index: u64, io: &mut Io<N>) {
-        if index > self.commit {
-            self.commit = index;
-            io.record_fact(Fact::Committed { index });
-        }
-    }
-}
-
-/// Reports that these entries are durable.
-pub(crate) fn report_appended<N: Node>(entries: &[Entry], io: &mut Io<N>) {
-    for entry in entries {
-        io.record_fact(Fact::Appended { index: entry.index, entry: entry_fact(entry) });
-    }
-}
 
 /// Converts an entry into a fact for the reference model.
 #[must_use]

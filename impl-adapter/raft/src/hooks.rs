@@ -5,9 +5,10 @@
 //! methods, so each planted bug is in one place.
 
 use super::Config;
+use super::log_store::Recovered;
 use super::state_machine::StateMachine;
-use super::wal::Recovered;
-use ::raft::eraftpb::{ConfChangeV2, Entry, HardState, Message};
+use ::raft::eraftpb::{ConfChangeV2, Entry, Message};
+use schism::durable_log::HardState;
 
 /// Defines the trait [`Hooks`], and implements it for `Option<Box<dyn Hooks>>`. `None` uses the
 /// default bodies without a virtual call.

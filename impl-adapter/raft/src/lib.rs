@@ -17,7 +17,6 @@ mod tick_clock;
 #[cfg(test)]
 mod tour;
 mod tracing_logger;
-mod wal;
 
 use interface::node_id;
 pub use interface::{Config, Status, Timer};

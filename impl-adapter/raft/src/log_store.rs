@@ -1,66 +1,97 @@
-//! The log in memory, from which the library reads. The server also writes it to disk; see `wal`.
+//! The durable log as the library's storage, and the encoding of the library's entries and snapshots.
 //!
 //! The library owns the store, and the server accesses it through the library, so no lock or second
 //! handle is needed.
 
-use super::wal::Recovered;
-use ::raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
+use crate::fact_reporter::entry_fact;
+use crate::node_id;
+use crate::raft_rs::membership::config_fact;
+use ::raft::eraftpb::{self, ConfState, Entry, EntryType, Snapshot};
 use ::raft::util::limit_size;
 use ::raft::{Error, GetEntriesContext, RaftState, Result, Storage, StorageError};
+use protobuf::{Message, ProtobufEnum};
+use schism::durable_log::{Contents, DurableLog, HardState, LogFormat, Position, SnapshotSummary};
+use schism::fact;
+use schism::seed::StableHasher;
 use std::cell::Cell;
+use std::hash::Hasher;
 
-/// The entry before the first one of the log: the last one that was compacted.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub(crate) struct LogBase {
-    /// Its index; 0 if nothing was compacted.
-    pub index: u64,
-    /// Its term.
-    pub term: u64,
-}
+/// The types of raft-rs. Saved failures depend on the sizes of their records.
+pub(crate) struct RaftFormat;
 
-impl LogBase {
-    /// The last entry that a snapshot covers.
-    #[must_use]
-    pub(crate) fn of_snapshot(snapshot: &Snapshot) -> LogBase {
-        let metadata = snapshot.get_metadata();
-        LogBase { index: metadata.index, term: metadata.term }
+/// The state that was recovered from the disk.
+pub(crate) type Recovered = Contents<RaftFormat>;
+
+impl LogFormat for RaftFormat {
+    type Entry = Entry;
+    type Snapshot = Snapshot;
+
+    fn position(entry: &Entry) -> Position {
+        Position { index: entry.index, term: entry.term }
+    }
+
+    fn entry_fact(entry: &Entry) -> fact::Entry {
+        entry_fact(entry)
+    }
+
+    fn encode_entry(entry: &Entry, bytes: &mut Vec<u8>) {
+        bytes.push(entry.entry_type.value() as u8);
+        bytes.extend_from_slice(&entry.index.to_le_bytes());
+        bytes.extend_from_slice(&entry.term.to_le_bytes());
+        // The field `context` is not stored: the adapter doesn't use it.
+        bytes.extend_from_slice(&entry.data);
+    }
+
+    fn decode_entry(bytes: &[u8]) -> Option<Entry> {
+        let (entry_type, rest) = bytes.split_first()?;
+        let (index, rest) = rest.split_first_chunk()?;
+        let (term, data) = rest.split_first_chunk()?;
+        Some(Entry {
+            entry_type: EntryType::from_i32((*entry_type).into())?,
+            index: u64::from_le_bytes(*index),
+            term: u64::from_le_bytes(*term),
+            data: data.to_vec().into(),
+            ..Entry::default()
+        })
+    }
+
+    fn summary(snapshot: &Snapshot) -> SnapshotSummary {
+        let (mut digest, metadata) = (StableHasher::default(), snapshot.get_metadata());
+        digest.write(&snapshot.data);
+        SnapshotSummary {
+            position: Position { index: metadata.index, term: metadata.term },
+            digest: digest.finish(),
+            config: Some(config_fact(metadata.get_conf_state())),
+        }
+    }
+
+    fn encode_snapshot(snapshot: &Snapshot, bytes: &mut Vec<u8>) {
+        bytes.extend(snapshot.write_to_bytes().expect("a snapshot has no field that is required"));
+    }
+
+    fn decode_snapshot(bytes: &[u8]) -> Option<Snapshot> {
+        Snapshot::parse_from_bytes(bytes).ok()
     }
 }
 
-/// The log, the last snapshot and the initial state of the library.
-#[derive(Debug)]
+/// Converts the library's hard state.
+pub(crate) fn hard_state(state: &eraftpb::HardState) -> HardState {
+    HardState { term: state.term, vote: node_id(state.vote), commit: state.commit }
+}
+
+/// The log, and the initial members.
 pub(crate) struct LogStore {
-    state: HardState,
-    members: ConfState,
-    snapshot: Snapshot,
-    base: LogBase,
-    entries: Vec<Entry>,
+    pub log: DurableLog<RaftFormat>,
+    initial_members: ConfState,
     /// Whether the library requested a newer snapshot than this one.
     snapshot_outdated: Cell<bool>,
 }
 
 impl LogStore {
-    /// Creates a store from what the disk kept. `voters` are those of a new cluster, used if there
-    /// is no snapshot.
+    /// `initial_members` are those of a new cluster, used if there is no snapshot.
     #[must_use]
-    pub(crate) fn new(recovered: Recovered, voters: Vec<u64>) -> LogStore {
-        let Recovered { state, snapshot, base, entries } = recovered;
-        let initial = ConfState { voters, ..Default::default() };
-        let from_snapshot = || snapshot.get_metadata().get_conf_state().clone();
-        let members = if snapshot.is_empty() { initial } else { from_snapshot() };
-        LogStore { state, members, snapshot, base, entries, snapshot_outdated: Cell::new(false) }
-    }
-
-    /// Replaces the snapshot. If it is the node's own, the log is compacted up to `base`; if
-    /// another node sent it, the log is cleared.
-    pub(crate) fn replace_snapshot(&mut self, snapshot: Snapshot, base: LogBase) {
-        if base.index == snapshot.get_metadata().index {
-            self.entries.clear();
-            self.members = snapshot.get_metadata().get_conf_state().clone();
-        } else {
-            self.entries.drain(..(base.index - self.base.index) as usize);
-        }
-        (self.snapshot, self.base) = (snapshot, base);
+    pub(crate) const fn new(log: DurableLog<RaftFormat>, initial_members: ConfState) -> LogStore {
+        LogStore { log, initial_members, snapshot_outdated: Cell::new(false) }
     }
 
     /// Whether a newer snapshot has been requested since the last call.
@@ -68,55 +99,19 @@ impl LogStore {
     pub(crate) fn wants_snapshot(&self) -> bool {
         self.snapshot_outdated.take()
     }
-
-    /// The last compacted entry.
-    #[must_use]
-    pub(crate) const fn base(&self) -> LogBase {
-        self.base
-    }
-
-    /// Appends entries. They replace existing ones from the index of the first one on.
-    ///
-    /// # Panics
-    ///
-    /// If there would be a gap, or if the first index is already compacted.
-    pub(crate) fn append(&mut self, entries: Vec<Entry>) {
-        let Some(first) = entries.first() else { return };
-        assert!(
-            first.index > self.base.index && first.index <= self.last() + 1,
-            "entry {} does not join the log {}..={}",
-            first.index,
-            self.base.index + 1,
-            self.last()
-        );
-        self.entries.truncate(self.offset(first.index));
-        if self.entries.is_empty() {
-            self.entries = entries;
-        } else {
-            self.entries.extend(entries);
-        }
-    }
-
-    /// The entries, oldest first.
-    #[must_use]
-    pub(crate) fn log(&self) -> &[Entry] {
-        &self.entries
-    }
-
-    /// Index of the last entry, or of the last compacted one if the log is empty.
-    #[must_use]
-    pub(crate) const fn last(&self) -> u64 {
-        self.base.index + self.entries.len() as u64
-    }
-
-    const fn offset(&self, index: u64) -> usize {
-        (index - self.base.index - 1) as usize
-    }
 }
 
 impl Storage for LogStore {
     fn initial_state(&self) -> Result<RaftState> {
-        Ok(RaftState::new(self.state.clone(), self.members.clone()))
+        let HardState { term, vote, commit } = self.log.state();
+        let state = eraftpb::HardState {
+            term,
+            vote: vote.map_or(0, u64::from),
+            commit,
+            ..Default::default()
+        };
+        let members = self.log.snapshot().map(|it| it.get_metadata().get_conf_state());
+        Ok(RaftState::new(state, members.unwrap_or(&self.initial_members).clone()))
     }
 
     fn entries(
@@ -126,43 +121,42 @@ impl Storage for LogStore {
         max_size: impl Into<Option<u64>>,
         _context: GetEntriesContext,
     ) -> Result<Vec<Entry>> {
-        if low <= self.base.index {
+        let first = self.log.base().index + 1;
+        if low < first {
             return Err(Error::Store(StorageError::Compacted));
         }
-        let mut entries = self.entries[self.offset(low)..self.offset(high)].to_vec();
+        let mut entries =
+            self.log.entries()[(low - first) as usize..(high - first) as usize].to_vec();
         limit_size(&mut entries, max_size.into());
         Ok(entries)
     }
 
     fn term(&self, index: u64) -> Result<u64> {
-        if index == self.base.index {
-            return Ok(self.base.term);
-        }
-        if index < self.base.index {
-            return Err(Error::Store(StorageError::Compacted));
-        }
-        match self.entries.get(self.offset(index)) {
-            Some(entry) => Ok(entry.term),
+        match self.log.term_at(index) {
+            Some(term) => Ok(term),
+            None if index < self.log.base().index => Err(Error::Store(StorageError::Compacted)),
             None => Err(Error::Store(StorageError::Unavailable)),
         }
     }
 
     fn first_index(&self) -> Result<u64> {
-        Ok(self.base.index + 1)
+        Ok(self.log.base().index + 1)
     }
 
     fn last_index(&self) -> Result<u64> {
-        Ok(self.last())
+        Ok(self.log.last_index())
     }
 
     fn snapshot(&self, request_index: u64, to: u64) -> Result<Snapshot> {
-        let metadata = self.snapshot.get_metadata();
         // The library rejects a snapshot in which its receiver is no member.
-        if metadata.index < request_index || !is_member(metadata.get_conf_state(), to) {
+        let fits = |snapshot: &&Snapshot| {
+            let metadata = snapshot.get_metadata();
+            metadata.index >= request_index && is_member(metadata.get_conf_state(), to)
+        };
+        self.log.snapshot().filter(fits).cloned().ok_or_else(|| {
             self.snapshot_outdated.set(true);
-            return Err(Error::Store(StorageError::SnapshotTemporarilyUnavailable));
-        }
-        Ok(self.snapshot.clone())
+            Error::Store(StorageError::SnapshotTemporarilyUnavailable)
+        })
     }
 }
 
@@ -176,7 +170,7 @@ fn is_member(members: &ConfState, node: u64) -> bool {
 mod tests {
     use super::*;
     use ::raft::storage::MemStorage;
-    use schism::Seed;
+    use schism::{Io, NodeId, Seed};
 
     fn entry(index: u64, term: u64, size: u64) -> Entry {
         let mut entry = Entry::default();
@@ -188,16 +182,18 @@ mod tests {
     fn the_store_behaves_like_the_librarys_own() {
         for seed in 0..200 {
             let mut draws = Seed(seed).draws();
-            let mut ours = LogStore::new(Recovered::default(), vec![1, 2, 3]);
+            let io = &mut Io::<crate::raft_rs::Server>::new(NodeId(1), [NodeId(1)].into(), Seed(0));
+            let mut ours =
+                LogStore::new(DurableLog::open(None, io), (vec![1, 2, 3], vec![]).into());
             let theirs = MemStorage::new_with_conf_state((vec![1, 2, 3], vec![]));
             for round in 0..20 {
-                let first = draws.between(1, ours.last() + 1);
+                let first = draws.between(1, ours.log.last_index() + 1);
                 let count = draws.between(1, 4);
                 let entries: Vec<Entry> =
                     (first..first + count).map(|i| entry(i, round, draws.below(40))).collect();
                 theirs.wl().append(&entries).expect("it joins the log");
-                ours.append(entries);
-                let last = ours.last();
+                entries.into_iter().for_each(|entry| ours.log.append(entry));
+                let last = ours.log.last_index();
                 assert_eq!(Ok(last), theirs.last_index());
                 assert_eq!(ours.first_index(), theirs.first_index());
                 for index in 0..last + 3 {
@@ -216,13 +212,5 @@ mod tests {
             let (ours, theirs) = (ours.initial_state(), theirs.initial_state());
             assert_eq!(ours.map(|s| s.conf_state), theirs.map(|s| s.conf_state));
         }
-    }
-
-    #[test]
-    #[should_panic(expected = "entry 3 does not join the log 1..=1")]
-    fn a_gap_is_not_accepted() {
-        let mut store = LogStore::new(Recovered::default(), vec![1]);
-        store.append(vec![entry(1, 1, 0)]);
-        store.append(vec![entry(3, 1, 0)]);
     }
 }

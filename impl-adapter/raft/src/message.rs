@@ -5,9 +5,9 @@
 //! that its kind uses.
 
 use super::state_machine::Command;
-use super::wal;
 use ::raft::eraftpb::{self, MessageType};
 use protobuf::Message as _;
+use schism::durable_log::records;
 use schism::node::Wire;
 use std::fmt;
 
@@ -23,11 +23,11 @@ impl Message {
     pub fn with_flipped_bit(&self, bit: u64) -> Option<Message> {
         let content = self.0.write_to_bytes().ok()?;
         let mut bytes = Vec::with_capacity(content.len() + 8);
-        wal::append_record(&mut bytes, |frame| frame.extend_from_slice(&content));
+        records::append_record(&mut bytes, |frame| frame.extend_from_slice(&content));
         let bit = bit % (8 * bytes.len() as u64);
         bytes[(bit / 8) as usize] ^= 1 << (bit % 8);
         let mut read = eraftpb::Message::default();
-        read.merge_from_bytes(wal::first_record(&bytes)?).ok()?;
+        read.merge_from_bytes(records::first_record(&bytes)?).ok()?;
         Some(Message(Box::new(read)))
     }
 }

@@ -4,19 +4,19 @@
 //! parts must be carried out in the order that its contract requires. `Server::handle_ready` does
 //! this, and it is the core of the adapter.
 
-use crate::fact_reporter::{self, FactReporter, ReceivedMessage, entry_fact};
+use crate::fact_reporter::{self, ReceivedMessage};
 use crate::hooks::Hooks;
-use crate::log_store::{LogBase, LogStore};
+use crate::log_store::{LogStore, RaftFormat, hard_state};
 use crate::message::Message;
 use crate::state_machine::{ApplyResult, Command, StateMachine};
 use crate::tick_clock::Clock;
 use crate::tracing_logger::logger;
-use crate::wal::Wal;
 use crate::{Config, Status, Timer, node_id};
-use ::raft::eraftpb::{self, Entry, EntryType};
+use ::raft::eraftpb::{self, ConfState, Entry, EntryType};
 use ::raft::{NO_LIMIT, Raft, RawNode, ReadOnlyOption, Ready, StateRole};
 use async_storage::PendingWrites;
 use client_requests::PendingReads;
+use schism::durable_log::{DurableLog, Written};
 use schism::expectation::ClusterView;
 use schism::spec::Spec;
 use schism::spec::map::Map;
@@ -34,7 +34,6 @@ mod snapshots;
 /// A server of a replicated map.
 pub struct Server {
     raft: RawNode<LogStore>,
-    wal: Wal,
     pending_writes: PendingWrites,
     machine: StateMachine,
     applied: u64,
@@ -49,7 +48,8 @@ pub struct Server {
     config: Config,
     clock: Clock,
     election_timeout: ElectionTimeout,
-    reporter: FactReporter,
+    /// The last term in which the node was reported as a candidate.
+    candidate_term: u64,
     /// The bug of a mutant; `None` for the correct server.
     hooks: Option<Box<dyn Hooks>>,
 }
@@ -158,40 +158,34 @@ impl Server {
         io: &mut Io<Self>,
     ) -> Self {
         hooks.configure(&mut config);
-        let (wal, mut recovered) = Wal::open(hooks.syncs_recovered(), io);
+        let nodes = io.peers().len() as u64 + 1;
+        let voters = config.initial_voters.map_or(nodes, |voters| nodes.min(voters.into()));
+        let members = ConfState { voters: (1..=voters).collect(), ..ConfState::default() };
+        let initial_config = config.initial_voters.map(|_| membership::config_fact(&members));
+        let mut log =
+            DurableLog::<RaftFormat>::recover(initial_config, hooks.syncs_recovered(), io);
         if io.incarnation() > 0 {
-            hooks.alter_recovered(&mut recovered);
+            hooks.alter_recovered(log.contents_mut());
         }
-        let log_last = recovered.last();
-        let snapshot_at = recovered.snapshot.get_metadata().index;
+        let snapshot_at = log.snapshot().map_or(0, |it| it.get_metadata().index);
         let (machine, applied) = if hooks.persists_state_machine() {
             Self::restore_state_machine(io)
-        } else if snapshot_at > 0 {
-            let image = StateMachine::decode(&recovered.snapshot.data);
+        } else if let Some(snapshot) = log.snapshot() {
+            let image = StateMachine::decode(&snapshot.data);
             (image.expect("its record has a checksum"), snapshot_at)
         } else {
             (StateMachine::default(), 0)
         };
-        io.record_fact(Fact::Booted { applied, log_last });
-        // A crash may have come after the snapshot or the entries were written, but before they
-        // were reported.
-        if snapshot_at > 0 {
-            Self::report_snapshot(&recovered.snapshot, io);
-        }
-        fact_reporter::report_appended(&recovered.entries, io);
-        let nodes = io.peers().len() as u64 + 1;
-        let voters = config.initial_voters.map_or(nodes, |voters| nodes.min(voters.into()));
-        let voters = (1..=voters).collect();
+        log.report_start(applied, io);
         let raft = RawNode::new(
             &library_config(config, snapshot_at, io),
-            LogStore::new(recovered, voters),
+            LogStore::new(log, members),
             logger,
         )
         .expect("the configuration is valid, and the store does not fail");
         let retry_after = config.tick * config.heartbeat_ticks * 2;
         let mut server = Server {
             raft,
-            wal,
             pending_writes: PendingWrites::default(),
             machine,
             applied: snapshot_at,
@@ -203,11 +197,9 @@ impl Server {
             config,
             clock: Clock::new(config.tick, io),
             election_timeout: ElectionTimeout::new(),
-            reporter: FactReporter::default(),
+            candidate_term: 0,
             hooks,
         };
-        server.report_term(io);
-        server.report_configuration(snapshot_at, io);
         server.process_ready(io);
         server
     }
@@ -248,13 +240,20 @@ impl Server {
         ticks.saturating_sub(1) as u64
     }
 
-    fn report_term(&mut self, io: &mut Io<Self>) {
-        self.reporter.report_term(self.raft.raft.term, self.raft.raft.vote, io);
+    fn log(&mut self) -> &mut DurableLog<RaftFormat> {
+        &mut self.raft.mut_store().log
+    }
+
+    /// Whether this term and this vote are not known to be durable.
+    #[inline]
+    fn is_new_vote(&self, term: u64, vote: u64) -> bool {
+        !self.raft.store().log.has_durable_vote(term, node_id(vote))
     }
 
     #[inline]
     fn report_leader(&mut self, io: &mut Io<Self>) {
-        self.reporter.report_leader(self.leads(), self.raft.raft.term, io);
+        let leads = self.leads();
+        self.log().report_leader(leads, io);
     }
 
     /// Reports that the node has become a candidate, if such details are recorded.
@@ -263,7 +262,10 @@ impl Server {
         if io.wants_detailed_facts() {
             let raft = &self.raft.raft;
             let is_candidate = matches!(raft.state, StateRole::Candidate | StateRole::Leader);
-            self.reporter.report_candidate(is_candidate, raft.term, io);
+            if is_candidate && raft.term > self.candidate_term {
+                self.candidate_term = raft.term;
+                io.record_fact(Fact::BecameCandidate { term: raft.term });
+            }
         }
     }
 
@@ -302,7 +304,7 @@ impl Server {
     fn handle_ready(&mut self, io: &mut Io<Self>) {
         let mut ready = self.raft.ready();
         // A leader's term was durable before it asked for votes, unless it is the only voter.
-        if ready.hs().is_none_or(|state| !self.reporter.is_unreported(state.term, state.vote)) {
+        if ready.hs().is_none_or(|state| !self.is_new_vote(state.term, state.vote)) {
             self.report_leader(io);
         }
         self.report_leader_entries(&ready, io);
@@ -320,7 +322,8 @@ impl Server {
         }
         let committed = ready.take_committed_entries();
         let mut light = self.raft.advance_append(ready);
-        self.reporter.report_commit(self.raft.raft.raft_log.committed, io);
+        let commit = self.raft.raft.raft_log.committed;
+        self.log().report_commit(commit, io);
         self.send(light.take_messages(), io);
         self.apply_or_queue(committed, io);
         self.apply_or_queue(light.take_committed_entries(), io);
@@ -352,57 +355,58 @@ impl Server {
 
     /// Writes the entries and the hard state, and syncs them if required.
     fn persist(&mut self, ready: &mut Ready, io: &mut Io<Self>) {
-        let (entries, state_is_news) = self.write_ready(ready, io);
-        if self.hooks.syncs_write(self.must_sync(ready), state_is_news) {
-            self.wal.sync(io);
+        let state_is_news =
+            ready.hs().is_some_and(|state| self.is_new_vote(state.term, state.vote));
+        let must_sync = self.must_sync(ready);
+        let written = self.write_ready(ready, io);
+        if self.hooks.syncs_write(must_sync, state_is_news) {
+            self.log().sync_written(io);
         }
-        if state_is_news {
-            self.report_term(io);
-        }
+        self.log().report_durable(written, io);
         if !ready.snapshot().is_empty() {
-            self.install_snapshot(ready.snapshot(), io);
+            self.restore_snapshot(ready.snapshot());
         }
-        fact_reporter::report_appended(&entries, io);
-        self.raft.mut_store().append(entries);
     }
 
-    /// Writes what a `Ready` needs to have saved. Returns its entries, and whether the term or the
-    /// vote has changed.
-    fn write_ready(&mut self, ready: &mut Ready, io: &mut Io<Self>) -> (Vec<Entry>, bool) {
-        let snapshot = ready.snapshot();
-        if !snapshot.is_empty() {
-            self.wal.snapshot(snapshot, LogBase::of_snapshot(snapshot));
+    /// Writes what a `Ready` needs to have saved. The entries come before the hard state, so that its commit index
+    /// never points beyond the log that a crash has left.
+    fn write_ready(&mut self, ready: &mut Ready, io: &mut Io<Self>) -> Written {
+        let (log, hooks) = (&mut self.raft.mut_store().log, &self.hooks);
+        let last = log.last_index();
+        if !ready.snapshot().is_empty() {
+            log.install_snapshot(ready.snapshot().clone());
         }
-        let entries = ready.take_entries();
-        for entry in &entries {
-            if self.hooks.writes_entry(entry, self.raft.store().last()) {
-                self.wal.entry(entry);
+        for entry in ready.take_entries() {
+            if hooks.writes_entry(&entry, last) {
+                log.append(entry);
+            } else {
+                log.append_in_memory(entry);
             }
         }
-        let mut state_is_news = false;
-        if let Some(state) = ready.hs() {
-            state_is_news = self.reporter.is_unreported(state.term, state.vote);
-            let mut state = state.clone();
-            self.hooks.alter_hard_state(&mut state);
-            self.wal.state(&state);
-        }
+        ready.hs().into_iter().for_each(|state| self.set_hard_state(state));
+        // A node must not remember a membership change and forget that the one before it was
+        // committed (docs/FINDINGS.md).
         if self.config.initial_voters.is_some() && self.hooks.writes_atomically() {
-            // A node must not remember a membership change and forget that the one before it was
-            // committed (docs/FINDINGS.md).
-            self.wal.join();
+            self.log().write(io)
+        } else {
+            self.log().write_separately(io)
         }
-        self.wal.write(io);
-        (entries, state_is_news)
     }
 
-    /// Writes and syncs the library's current hard state, and everything written before it.
+    fn set_hard_state(&mut self, state: &eraftpb::HardState) {
+        let mut stored = hard_state(state);
+        self.hooks.alter_hard_state(&mut stored);
+        self.log().set_altered_state(hard_state(state), stored);
+    }
+
+    /// Writes and syncs the library's current hard state, and everything written before it. Earlier writes may still
+    /// wait for their own reports, so this leaves the term and the vote to them.
     #[cold]
     fn persist_hard_state(&mut self, io: &mut Io<Self>) {
-        let mut state = self.raft.raft.hard_state();
-        self.hooks.alter_hard_state(&mut state);
-        self.wal.state(&state);
-        self.wal.write(io);
-        self.wal.sync(io);
+        self.set_hard_state(&self.raft.raft.hard_state());
+        let written = self.log().write_separately(io);
+        self.log().sync_written(io);
+        self.log().report_durable(written.without_vote(), io);
     }
 
     fn apply(&mut self, entries: &mut [Entry], io: &mut Io<Self>) {
@@ -419,11 +423,7 @@ impl Server {
             if self.hooks.persists_state_machine() && effective {
                 Self::persist_command(entry.index, &entry.data, io);
             }
-            io.record_fact(Fact::Applied {
-                index: entry.index,
-                entry: entry_fact(entry),
-                effective,
-            });
+            self.log().report_applied(entry, effective, io);
             if let Some((request, result)) = result {
                 self.answer(request, result, io);
             }

@@ -17,7 +17,6 @@ mod adapter {
     pub(crate) mod tick_clock;
     pub(crate) mod tour;
     pub(crate) mod tracing_logger;
-    pub(crate) mod wal;
 
     pub(crate) use interface::*;
 }

@@ -103,12 +103,19 @@ impl Default for Timing {
 }
 
 /// One step of a schedule, written on one line.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Step<Op> {
     /// When the step happens.
     pub when: When,
     /// The action of the step.
     pub action: Action<Op>,
+}
+
+impl<Op: std::fmt::Debug> std::fmt::Debug for Step<Op> {
+    /// Always takes one line, since proptest prints each step of a failure with `{:#?}`.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Step {{ when: {:?}, action: {:?} }}", self.when, self.action)
+    }
 }
 
 /// When a step happens.

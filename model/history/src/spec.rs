@@ -4,12 +4,13 @@
 //! object when nothing else happens at the same time. [`linearizability`](crate::linearizability)
 //! decides whether a replicated system behaves as if its operations happened one at a time.
 
-use crate::history::History;
+use crate::history::{History, Outcome};
 use crate::id::ClientId;
 use crate::linearizability::instances::Checker;
 use crate::seed::Draws;
 use access::Hints;
 pub use access::RegisterAccess;
+use std::collections::BTreeMap;
 use std::fmt::{Debug, Display};
 use std::hash::Hash;
 use std::str::FromStr;
@@ -25,6 +26,10 @@ pub mod map;
 pub mod object;
 pub mod stream;
 pub mod workload;
+
+/// See [`Spec::MAKE_SEQUENCE`].
+#[doc(hidden)]
+pub type MakeSequence<Op> = fn(&mut [Op]);
 
 /// A sequential object: its state, its operations, and what each of them answers.
 ///
@@ -154,6 +159,33 @@ pub trait Spec: Sized + 'static {
     /// Generates a random operation. `unique` differs in every call within a schedule: if each
     /// value is written only once, a history is faster to judge and easier to read.
     fn generate(draws: &mut Draws, unique: u64) -> Self::Op;
+
+    /// Changes the generated operations of a case so that each fits the state that those before it leave.
+    #[doc(hidden)]
+    const MAKE_SEQUENCE: Option<MakeSequence<Self::Op>> = None;
+
+    /// For each part, its state after the acknowledged writes in the order of their responses, and the last of these.
+    #[doc(hidden)]
+    fn describe_states(history: &History<Self>) -> Vec<String> {
+        let acknowledged = history
+            .operations
+            .iter()
+            .filter(|it| Self::HAS_MODEL && matches!(it.outcome, Outcome::Ok(_)));
+        let writes: BTreeMap<u64, &Self::Op> = acknowledged
+            .filter(|it| !Self::is_read(&it.op))
+            .map(|it| (it.completed.order, &it.op))
+            .collect();
+        let has_parts = writes.values().all(|op| Self::part(op).is_some());
+        let mut parts = BTreeMap::new();
+        for op in writes.into_values() {
+            let (state, last) = parts
+                .entry(Self::part(op).filter(|_| has_parts))
+                .or_insert_with(|| (Self::init(), op));
+            Self::apply(state, op);
+            *last = op;
+        }
+        parts.into_values().map(|(state, last)| format!("{state:?}, since {last}")).collect()
+    }
 
     /// Generates an operation for a client that sends one after another during a scenario. It must
     /// leave the membership of the cluster unchanged, which operations of [`Spec::generate`] may

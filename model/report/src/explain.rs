@@ -14,6 +14,7 @@ pub mod late_messages;
 mod layout;
 pub(crate) mod log_line;
 mod lost_write;
+mod message_chain;
 mod program_activity;
 pub(crate) mod program_sections;
 pub(crate) mod reported_logs;

@@ -4,7 +4,7 @@
 //! The page is a pure function of its [`Article`]s. Each contains its data as JSON, which the script
 //! of the page draws. Without the script, the explanation and the text report can still be read.
 
-mod causes;
+pub(crate) mod causes;
 mod diagram;
 mod evidence;
 pub mod json;

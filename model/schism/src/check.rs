@@ -180,6 +180,20 @@ impl<N: Node> Clone for Check<N> {
     }
 }
 
+impl<N: Node> Debug for Check<N> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Subject { name, shape, .. } = &self.subject;
+        f.debug_struct("Check")
+            .field("name", name)
+            .field("nodes", &shape.nodes)
+            .field("survives", &shape.claim.to_string())
+            .field("properties", &self.subject.property_names())
+            .field("cases", &self.settings.effort.cases)
+            .field("seed", &self.settings.seed.map(|seed| seed.0))
+            .finish_non_exhaustive()
+    }
+}
+
 impl<N: Node> Check<N> {
     /// Sets the fault model: the faults that the system must tolerate. No other faults are injected.
     ///
@@ -190,6 +204,7 @@ impl<N: Node> Check<N> {
     /// check(boot).nodes(5).survives(faults).run();
     /// # }
     /// ```
+    #[doc(alias("faults", "fault_model", "fault_injection", "nemesis", "chaos"))]
     pub fn survives(self, claim: Nemesis) -> Check<N> {
         self.shape(|shape| shape.claim = claim)
     }
@@ -205,6 +220,7 @@ impl<N: Node> Check<N> {
     /// check(boot).survives(Nemesis::new().partitions()).linearizable().run();
     /// # }
     /// ```
+    #[doc(alias("linearizability", "strong_consistency"))]
     pub fn linearizable(self) -> Check<N> {
         self.promise(Arc::new(Linearizable::default()))
     }
@@ -212,6 +228,7 @@ impl<N: Node> Check<N> {
     /// Requires that no acknowledged write is lost, whatever clients read before the end of all
     /// faults. Systems promise this that replicate synchronously, but let clients read what can still
     /// be lost. [`Check::linearizable`] includes it.
+    #[doc(alias("durability", "durable"))]
     pub fn keeps_writes(self) -> Check<N> {
         self.promise(Arc::new(KeepsWrites::default()))
     }
@@ -234,6 +251,7 @@ impl<N: Node> Check<N> {
 
     /// Adds a consistency model that is weaker than linearizability: sequential consistency, or
     /// session guarantees.
+    #[doc(alias("sequential_consistency", "read_your_writes", "causal"))]
     pub fn consistent(self, model: ConsistencyModel) -> Check<N> {
         self.promise(Arc::new(Consistent::new(model)))
     }
@@ -249,6 +267,7 @@ impl<N: Node> Check<N> {
     /// leave faults on. Only runs in virtual time check this; the pass of others says so.
     ///
     /// Choose a time of at least ten election timeouts: `Availability::majority_within(Duration::from_secs(5))`.
+    #[doc(alias("liveness", "progress"))]
     pub fn availability(mut self, claim: Availability) -> Check<N> {
         self.subject.availability = Some(claim);
         self
@@ -256,6 +275,7 @@ impl<N: Node> Check<N> {
 
     /// Allows only one value for each key, over the whole run and all nodes, including nodes that
     /// crashed: `.agree("leader of a term", |n| n.leads.then_some((n.term, n.id)))`.
+    #[doc(alias("agreement", "election_safety"))]
     pub fn agree<Key, Value>(
         self,
         name: &str,
@@ -272,6 +292,7 @@ impl<N: Node> Check<N> {
     /// whole run and all nodes. `state` returns the index up to which a node has applied the log,
     /// and its state or a digest of it: `.same_state(|n| (n.applied, n.digest))`. This finds nodes
     /// that diverge, long before a client reads a wrong value.
+    #[doc(alias("state_machine_safety", "divergence"))]
     pub fn same_state<State>(
         self,
         state: impl Fn(&N::View) -> (u64, State) + Send + Sync + 'static,
@@ -283,6 +304,7 @@ impl<N: Node> Check<N> {
     }
 
     /// Requires that `holds` is true of each node after each of its events.
+    #[doc(alias("invariant", "safety", "assert"))]
     pub fn always(
         self,
         name: &str,
@@ -294,6 +316,7 @@ impl<N: Node> Check<N> {
     /// Requires that `condition` is true of some node at least once in a full hunt. If it never is,
     /// the check fails as vacuous: a test that never saw a leader lose office says nothing about
     /// that case.
+    #[doc(alias("sometimes", "cover", "reachable"))]
     pub fn reaches(
         mut self,
         name: &str,
@@ -306,6 +329,7 @@ impl<N: Node> Check<N> {
     /// Requires that the nodes do only what this model of their protocol allows. Each fact and each
     /// message that they report is checked: `.refines(Raft)`, or `Steps` of your own model, both
     /// from `schism-protocols`.
+    #[doc(alias("refinement", "conformance"))]
     pub fn refines(mut self, model: impl refines::Model + 'static) -> Check<N> {
         self.subject.add_for_steps(Arc::new(Refines::new(model)));
         self
@@ -441,6 +465,7 @@ impl<N: Node> Check<N> {
     ///
     /// A failure is shrunk to fewer nodes only within such a range: a smaller cluster can fail for
     /// reasons of its own.
+    #[doc(alias("replicas", "cluster_size"))]
     pub fn nodes(self, nodes: impl Into<ClusterSize>) -> Check<N> {
         let ClusterSize { min, max } = nodes.into();
         self.shape(|shape| (shape.nodes_min, shape.nodes) = (min, max))
@@ -517,11 +542,13 @@ impl<N: Node> Check<N> {
     }
 
     /// Latencies and timeouts, in virtual time.
+    #[doc(alias("latency"))]
     pub fn timing(self, timing: Timing) -> Check<N> {
         self.shape(|shape| shape.timing = timing)
     }
 
     /// Number of cases; 5,000 by default. `PROPTEST_CASES` overrides it.
+    #[doc(alias("iterations"))]
     pub fn cases(mut self, cases: u64) -> Check<N> {
         self.settings.default_cases(cases);
         self
@@ -531,6 +558,7 @@ impl<N: Node> Check<N> {
     ///
     /// By default [`Check::run`] searches for at most 60 s. There is no default limit in CI, or with
     /// [`Check::cases`], [`Check::seed`] or [`Check::reaches`].
+    #[doc(alias("duration", "simulation_duration"))]
     pub fn time_budget(mut self, time: Duration) -> Check<N> {
         self.settings.set_time_budget(time);
         self
@@ -549,6 +577,7 @@ impl<N: Node> Check<N> {
 
     /// Seed from which the cases are generated, so that they are always the same.
     /// `PROPTEST_RNG_SEED` overrides it. Without a seed, each run of the check tries new cases.
+    #[doc(alias("rng_seed"))]
     pub fn seed(mut self, seed: u64) -> Check<N> {
         self.settings.default_seed(seed);
         self

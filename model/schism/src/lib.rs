@@ -64,6 +64,8 @@
 //! | To | See |
 //! |---|---|
 //! | use other operations, or transactions | [`spec`], [`Level`] |
+//! | take operations from a proptest strategy, or use ordinary types | [`values`] |
+//! | check a consensus library against the reference model | [`durable_log`] |
 //! | add properties and change settings | [`check::Check`], [`judge`] |
 //! | require progress while faults last | [`availability`] |
 //! | report what happens inside a node | [`Role`], [`fact`], [`gauge`] |
@@ -75,7 +77,9 @@
 //! | inspect a run | [`trace`], [`observation`], [`history`], [`verdict`] |
 
 pub mod check;
+pub mod durable_log;
 mod engine;
+pub mod values;
 
 // Each of these lists the released items of a module of an internal crate, and hides its other items.
 pub mod availability;
@@ -114,14 +118,17 @@ pub use {
 #[doc(no_inline)]
 pub use schism_history::{error, evidence, history, id, seed, spec, time, verdict};
 
+#[doc(inline)]
 pub use check::{Check, check};
 pub use expectation::ClusterView;
 pub use fact::Fact;
+#[doc(inline)]
 pub use fault::Nemesis;
 pub use judge::Property;
 pub use judge::consistency::ConsistencyModel;
 pub use judge::workload::Level;
 pub use metric::Metric;
+#[doc(inline)]
 pub use node::{Event, Io, Node, Role};
 pub use schedule::Schedule;
 pub use schism_core::dependency::dependency;

@@ -104,6 +104,14 @@ impl Spec for AnySpec {
         history.operations.first()?.op.0.next_drain(history)
     }
 
+    fn describe_states(history: &History<AnySpec>) -> Vec<String> {
+        history
+            .operations
+            .first()
+            .map(|first| first.op.0.describe_states(history))
+            .unwrap_or_default()
+    }
+
     fn delete_of(op: &AnyOp) -> Option<AnyOp> {
         op.0.delete_of()
     }
@@ -138,6 +146,7 @@ trait SpecifiedOp: Send + Sync {
     fn write_again(&self, unique: u64) -> Vec<AnyOp>;
     fn answers_agree(&self, one: &AnyRet, other: &AnyRet) -> bool;
     fn next_drain(&self, history: &History<AnySpec>) -> Option<AnyOp>;
+    fn describe_states(&self, history: &History<AnySpec>) -> Vec<String>;
     fn delete_of(&self) -> Option<AnyOp>;
     /// `None` if the operation is complete.
     fn fill_in(&self, client: ClientId, history: &History<AnySpec>) -> Option<AnyOp>;
@@ -175,6 +184,10 @@ impl<S: Spec> SpecifiedOp for OpOf<S> {
 
     fn next_drain(&self, history: &History<AnySpec>) -> Option<AnyOp> {
         S::next_drain(&restore::<S>().history(history)).map(AnyOp::new::<S>)
+    }
+
+    fn describe_states(&self, history: &History<AnySpec>) -> Vec<String> {
+        S::describe_states(&restore::<S>().history(history))
     }
 
     fn delete_of(&self) -> Option<AnyOp> {
@@ -405,8 +418,16 @@ pub fn erased_operations<S: Spec>() -> OperationSet<AnyOp> {
         generate: |draws, unique| AnyOp::new::<S>(S::generate(draws, unique)),
         probe: |unique| AnyOp::new::<S>(S::probe(unique)),
         is_increment: |op| is_increment::<S>(&(restore::<S>().op)(op)),
+        make_sequence: S::MAKE_SEQUENCE.and(Some(make_erased_sequence::<S>)),
         ..OperationSet::of::<AnySpec>()
     }
+}
+
+fn make_erased_sequence<S: Spec>(erased: &mut [AnyOp]) {
+    let Some(make_sequence) = S::MAKE_SEQUENCE else { return };
+    let mut operations: Vec<S::Op> = erased.iter().map(restore::<S>().op).collect();
+    make_sequence(&mut operations);
+    erased.iter_mut().zip(operations).for_each(|(place, op)| *place = AnyOp::new::<S>(op));
 }
 
 /// Hides the types in a trace.

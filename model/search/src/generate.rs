@@ -11,8 +11,8 @@ use schism_core::group::split_role;
 use schism_core::schedule::{Action, Noise, Schedule, Step, Timing};
 use schism_history::id::{ClientId, NodeId};
 use schism_history::seed::{Draws, Ratio, Seed};
-use schism_history::spec::Spec;
 use schism_history::spec::access::{CounterAccess, Hinted};
+use schism_history::spec::{MakeSequence, Spec};
 use schism_recording::sighting::Sighting;
 use schism_simulator::open_run::Director;
 use std::ops::RangeInclusive;
@@ -114,6 +114,7 @@ pub struct OperationSet<Op> {
     pub(crate) is_increment: fn(&Op) -> bool,
     pub(crate) read_back: fn(&Op) -> Option<Op>,
     pub(crate) delete_of: fn(&Op) -> Option<Op>,
+    pub(crate) make_sequence: Option<MakeSequence<Op>>,
 }
 
 /// Whether an operation adds to a counter, in a workload whose usual writes replace a value.
@@ -135,6 +136,7 @@ impl<Op> OperationSet<Op> {
             is_increment: is_increment::<S>,
             read_back: S::read_back,
             delete_of: S::delete_of,
+            make_sequence: S::MAKE_SEQUENCE,
         }
     }
 }
@@ -293,10 +295,26 @@ pub fn generate_case<Op: Clone>(
             .fill_shape(schedule, seed.fork(1))
     };
     widen_to_regions(&mut case.schedule, seed);
+    source
+        .operations
+        .make_sequence
+        .iter()
+        .for_each(|make| change_operations(&mut case.schedule, *make));
     if !shape.dependencies.is_empty() {
         ask_application(shape, &mut case.schedule);
     }
     case
+}
+
+/// Lets a function change the operations of all requests, in the order of their steps.
+fn change_operations<Op: Clone>(schedule: &mut Schedule<Op>, change: MakeSequence<Op>) {
+    let places = schedule.steps.iter_mut().filter_map(|step| {
+        if let Action::Request { op, .. } = &mut step.action { Some(op) } else { None }
+    });
+    let places: Vec<&mut Op> = places.collect();
+    let mut operations: Vec<Op> = places.iter().map(|op| (**op).clone()).collect();
+    change(&mut operations);
+    places.into_iter().zip(operations).for_each(|(place, op)| *place = op);
 }
 
 /// Sends the requests of clients that are addressed to a dependency to the application instead.

@@ -78,6 +78,8 @@ pub struct Shrinker<Op> {
     pass_set: PassSet,
     /// See [`Spec::simplify`](schism_history::Spec::simplify).
     simplify: fn(&Op) -> Vec<Op>,
+    /// Whether the candidate has such a smaller operation.
+    simplifies_operation: bool,
     context: PassContext,
     pass: usize,
     cursor: Cursor,
@@ -324,6 +326,7 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
             kept: None,
             pass_set: PassSet::Simulated,
             simplify: |_| Vec::new(),
+            simplifies_operation: false,
             pass: 0,
             cursor: Cursor::default(),
             progress: false,
@@ -455,6 +458,7 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
                 !matches!(self.pass_set, PassSet::Quick(Stage::Remove | Stage::Verify));
             // Passes that widen the claim again must not bring the idle time back.
             self.context.claim.idle = self.best.idle();
+            self.simplifies_operation = self.pass == passes.len();
             let offer = match passes.get(self.pass) {
                 Some(pass) => pass(&self.best, &self.context, &mut self.cursor),
                 None if simplifies && self.pass == passes.len() => self.simplify_operation(),
@@ -500,6 +504,10 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
             && fails
         {
             self.best = candidate;
+            if std::mem::take(&mut self.simplifies_operation) {
+                // The new operation has replacements of its own, and a strategy relies on their order.
+                self.cursor.size = 0;
+            }
             match self.kept.take() {
                 Some(kept) => self.context.keep_steps(&kept),
                 None => self.context.passed_without.clear(),

@@ -550,6 +550,11 @@ impl<'a, N: Node> Simulator<'a, N> {
 
     fn finish(mut self) -> Trace<N> {
         self.finish_warnings();
+        if let Some(steps) = self.quiesce_steps {
+            steps
+                .files
+                .replace(self.processes.iter().map(|it| it.io.stored_files.describe()).collect());
+        }
         let ended = self.moment();
         self.record_last_activity();
         let (fault_timeline, stable_leaders) = self.finish_timeline();

@@ -7,9 +7,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{LazyLock, Mutex, PoisonError};
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
+use tracing::span::{Attributes, Id, Record};
 use tracing::subscriber::Interest;
 use tracing::{Dispatch, Event, Metadata, Subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
+use tracing_subscriber::registry::{LookupSpan, Scope};
 
 /// A log event of a node.
 pub(crate) struct LogEvent {
@@ -78,7 +80,7 @@ fn update_level() {
 
 struct TracingLayer;
 
-impl<S: Subscriber> Layer<S> for TracingLayer {
+impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for TracingLayer {
     fn register_callsite(&self, _: &'static Metadata<'static>) -> Interest {
         // Other threads may run without a subscriber at the same time.
         Interest::sometimes()
@@ -89,14 +91,39 @@ impl<S: Subscriber> Layer<S> for TracingLayer {
         Some(if is_capturing { LevelFilter::TRACE } else { LevelFilter::OFF })
     }
 
-    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+    fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, context: Context<'_, S>) {
+        let mut fields = LogFields::default();
+        attributes.record(&mut fields);
+        context
+            .span(id)
+            .into_iter()
+            .for_each(|span| span.extensions_mut().insert(std::mem::take(&mut fields)));
+    }
+
+    fn on_record(&self, id: &Id, values: &Record<'_>, context: Context<'_, S>) {
+        if let Some(span) = context.span(id)
+            && let Some(fields) = span.extensions_mut().get_mut::<LogFields>()
+        {
+            values.record(fields);
+        }
+    }
+
+    fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
+        // The spans follow the message, so that a line which is cut off keeps its most important part.
+        let mut spans = String::new();
+        for span in context.event_scope(event).into_iter().flat_map(Scope::from_root) {
+            let extensions = span.extensions();
+            let fields = extensions.get::<LogFields>().map_or("", |it| it.fields.trim_start());
+            spans.extend([if spans.is_empty() { " in " } else { ":" }, span.name()]);
+            spans.extend(["{", fields, "}"].into_iter().filter(|_| !fields.is_empty()));
+        }
         let mut fields = LogFields::default();
         event.record(&mut fields);
         let metadata = event.metadata();
         let log = LogEvent {
             level: metadata.level().as_str(),
             target: fields.target.unwrap_or_else(|| metadata.target().to_owned()),
-            text: fields.message + &fields.fields,
+            text: fields.message + &fields.fields + &spans,
         };
         LOGS.with_borrow_mut(|all| all.push(log));
     }
@@ -143,6 +170,20 @@ mod tests {
         drop(capture);
         log();
         assert_eq!(texts(LogCapture::begin().collect(log).1), ["sent before=1"]);
+    }
+
+    #[test]
+    fn an_event_names_its_spans_with_their_fields() {
+        let log = || {
+            let _outer = tracing::info_span!("serve").entered();
+            let inner = tracing::info_span!("put", key = 3, size = tracing::field::Empty).entered();
+            inner.record("size", 8);
+            tracing::warn!(value = 1, "stored");
+        };
+        assert_eq!(
+            texts(LogCapture::begin().collect(log).1),
+            ["stored value=1 in serve:put{key=3 size=8}"]
+        );
     }
 
     #[test]

@@ -11,6 +11,8 @@ pub struct QuiesceSteps {
     pub limit: usize,
     /// The description of each that has happened.
     pub descriptions: RefCell<Vec<String>>,
+    /// For each node, a line for each file at the end of the run.
+    pub files: RefCell<Vec<Vec<String>>>,
 }
 
 impl<N: Node> Simulator<'_, N> {

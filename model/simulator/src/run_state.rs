@@ -52,6 +52,8 @@ pub struct NodeState {
     pub clock: Time,
     /// The `Debug` text of the node's view; `None` while it is down.
     pub view: Option<String>,
+    /// A line for each file on its disk.
+    pub files: Vec<String>,
 }
 
 /// Runs the steps of a schedule and returns the state after the last one.
@@ -136,7 +138,7 @@ fn node_state<N: Node>(process: &mut Process<N>, now: Time) -> NodeState {
         Ok(view) => format!("{view:?}"),
         Err(_) => "its view panicked".to_owned(),
     });
-    NodeState { node, is_down, is_paused, clock, view }
+    NodeState { node, is_down, is_paused, clock, view, files: process.io.stored_files.describe() }
 }
 
 /// An active fault.

@@ -3,13 +3,14 @@
 
 use crate::Config;
 use crate::hooks::Hooks;
+use crate::log_store::Recovered;
 use crate::state_machine::StateMachine;
 use crate::targets::MAX_SYNC_DELAY;
-use crate::wal::Recovered;
 use ::raft::eraftpb::{
     ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, Entry, EntryType,
-    HardState, Message, MessageType,
+    Message, MessageType,
 };
+use schism::durable_log::HardState;
 use std::cell::Cell;
 
 pub(super) struct AckedWhenProposed;
@@ -122,7 +123,7 @@ pub(super) struct VoteNotSaved;
 
 impl Hooks for VoteNotSaved {
     fn alter_hard_state(&self, state: &mut HardState) {
-        state.vote = 0;
+        state.vote = None;
     }
 }
 
@@ -130,7 +131,7 @@ pub(super) struct TermNotSaved;
 
 impl Hooks for TermNotSaved {
     fn alter_hard_state(&self, state: &mut HardState) {
-        (state.term, state.vote) = (0, 0);
+        (state.term, state.vote) = (0, None);
     }
 }
 
@@ -155,7 +156,7 @@ pub(super) struct LastEntryTorn;
 impl Hooks for LastEntryTorn {
     fn alter_recovered(&self, recovered: &mut Recovered) {
         recovered.entries.pop();
-        recovered.state.commit = recovered.state.commit.min(recovered.last());
+        recovered.state.commit = recovered.state.commit.min(recovered.last_index());
     }
 }
 
@@ -179,7 +180,7 @@ pub(super) struct WholeLogCommitted;
 
 impl Hooks for WholeLogCommitted {
     fn alter_recovered(&self, recovered: &mut Recovered) {
-        recovered.state.commit = recovered.last();
+        recovered.state.commit = recovered.last_index();
     }
 }
 

@@ -7,13 +7,12 @@
 
 use super::Server;
 use crate::Timer;
-use crate::fact_reporter::entry_fact;
 use crate::hooks::Hooks;
-use crate::log_store::LogBase;
 use ::raft::Ready;
 use ::raft::eraftpb::{Message, Snapshot};
+use schism::Io;
+use schism::durable_log::Written;
 use schism::id::SyncToken;
-use schism::{Fact, Io, fact};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -29,9 +28,8 @@ pub(super) struct PendingWrites {
 struct PendingWrite {
     number: u64,
     must_sync: bool,
-    state: Option<(u64, u64)>,
     snapshot: Snapshot,
-    entries: Vec<(u64, fact::Entry)>,
+    written: Written,
     messages: Vec<Message>,
 }
 
@@ -65,20 +63,12 @@ impl Server {
     fn write_async(&mut self, ready: &mut Ready, io: &mut Io<Self>) -> PendingWrite {
         let number = ready.number();
         let must_sync = self.must_sync(ready);
-        let (entries, _) = self.write_ready(ready, io);
-        let snapshot = ready.snapshot().clone();
-        if !snapshot.is_empty() {
-            let base = LogBase::of_snapshot(&snapshot);
-            self.raft.mut_store().replace_snapshot(snapshot.clone(), base);
-        }
-        let entry_facts = entries.iter().map(|entry| (entry.index, entry_fact(entry))).collect();
-        self.raft.mut_store().append(entries);
+        let (written, snapshot) = (self.write_ready(ready, io), ready.snapshot().clone());
         let mut messages = ready.take_persisted_messages();
         if !self.hooks.answers_await_sync() {
             self.send(std::mem::take(&mut messages), io);
         }
-        let state = ready.hs().map(|state| (state.term, state.vote));
-        PendingWrite { number, must_sync, state, snapshot, entries: entry_facts, messages }
+        PendingWrite { number, must_sync, snapshot, written, messages }
     }
 
     /// Completes a write at once if it needs no sync; otherwise schedules one. There are two cases
@@ -92,7 +82,7 @@ impl Server {
         let sync_now = sync_snapshot || needs_sync && self.can_elect_itself();
         self.pending_writes.waiting.push_back(write);
         if sync_now {
-            self.wal.sync(io);
+            self.log().sync_written(io);
         }
         if sync_now || !needs_sync {
             self.complete_up_to(number, io);
@@ -113,7 +103,7 @@ impl Server {
         self.pending_writes.sync_scheduled = false;
         // Installing a snapshot may have completed all writes already.
         if let Some(last) = self.pending_writes.waiting.back() {
-            self.wal.sync_async(SyncToken(last.number), io);
+            self.raft.store().log.sync_later(SyncToken(last.number), io);
         }
     }
 
@@ -128,15 +118,10 @@ impl Server {
     }
 
     fn complete_write(&mut self, write: PendingWrite, io: &mut Io<Self>) {
-        if let Some((term, vote)) = write.state {
-            self.reporter.report_term(term, vote, io);
-        }
+        self.log().report_durable(write.written, io);
         let has_snapshot = !write.snapshot.is_empty();
         if has_snapshot {
-            self.restore_snapshot(&write.snapshot, io);
-        }
-        for (index, entry) in write.entries {
-            io.record_fact(Fact::Appended { index, entry });
+            self.restore_snapshot(&write.snapshot);
         }
         self.report_leader_if_durable(io);
         self.send(write.messages, io);
@@ -151,7 +136,7 @@ impl Server {
     /// Reports that the node leads, unless its term and vote are not durable yet.
     fn report_leader_if_durable(&mut self, io: &mut Io<Self>) {
         let raft = &self.raft.raft;
-        if !self.reporter.is_unreported(raft.term, raft.vote) {
+        if !self.is_new_vote(raft.term, raft.vote) {
             self.report_leader(io);
         }
     }
@@ -162,7 +147,7 @@ impl Server {
     #[inline]
     fn leads_before_sync(&self) -> bool {
         let raft = &self.raft.raft;
-        self.reporter.is_unreported(raft.term, raft.vote) && self.leads()
+        self.is_new_vote(raft.term, raft.vote) && self.leads()
     }
 
     /// Whether the node would become leader as soon as it campaigned.
@@ -180,6 +165,6 @@ impl Server {
     fn report_commit(&mut self, io: &mut Io<Self>) {
         let log = &self.raft.raft.raft_log;
         let commit = if self.leads() { log.committed } else { log.committed.min(log.persisted) };
-        self.reporter.report_commit(commit, io);
+        self.log().report_commit(commit, io);
     }
 }

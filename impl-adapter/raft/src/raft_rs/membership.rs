@@ -18,7 +18,7 @@ use ::raft::eraftpb::{
 };
 use protobuf::Message as _;
 use schism::fact::{Config, NodeSet};
-use schism::{Fact, Io, Nemesis, NodeId};
+use schism::{Io, Nemesis, NodeId};
 
 impl Server {
     /// Carries out a request of an administrator, if possible. Returns whether it is a known one.
@@ -62,7 +62,8 @@ impl Server {
         if self.hooks.persists_change_commit() {
             self.persist_hard_state(io);
         }
-        self.report_configuration(entry.index, io);
+        let config = config_fact(&self.raft.raft.prs().conf().to_conf_state());
+        self.log().report_configuration(entry.index, config, io);
         // The library requires its caller to stop a leader that has lost its vote. Otherwise it
         // stays leader, drops all proposals, and panics when more entries are committed.
         let term = self.raft.raft.term;
@@ -98,14 +99,6 @@ impl Server {
         let is_sole_voter = !voters.is_singleton() && voters.ids().len() == 1;
         if is_sole_voter && self.leads() && self.hooks.leaves_sole_voter_joint() {
             let _ = self.raft.propose_conf_change(Vec::new(), ConfChangeV2::default());
-        }
-    }
-
-    /// Reports the configuration that the node uses since `index`.
-    pub(super) fn report_configuration(&self, index: u64, io: &mut Io<Self>) {
-        if self.config.initial_voters.is_some() {
-            let state = self.raft.raft.prs().conf().to_conf_state();
-            io.record_fact(Fact::Configured { index, config: config_fact(&state) });
         }
     }
 

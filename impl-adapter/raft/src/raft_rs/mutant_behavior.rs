@@ -18,8 +18,8 @@ impl Server {
         if !is_ack || !self.leads() || message.term != self.raft.raft.term {
             return;
         }
-        let log = self.raft.store().log();
-        let base = self.raft.store().base().index;
+        let log = self.raft.store().log.entries();
+        let base = self.raft.store().log.base().index;
         let offset = |index: u64| index.saturating_sub(base) as usize;
         let new = offset(self.applied)..log.len().min(offset(message.index));
         let commands = log.get(new).unwrap_or_default();

@@ -6,13 +6,10 @@
 
 use super::Server;
 use crate::hooks::Hooks;
-use crate::log_store::LogBase;
 use crate::state_machine::StateMachine;
+use ::raft::SnapshotStatus;
 use ::raft::eraftpb::{Message, MessageType, Snapshot};
-use ::raft::{SnapshotStatus, Storage};
-use schism::seed::StableHasher;
-use schism::{Fact, Io, Time};
-use std::hash::Hasher;
+use schism::{Io, Time};
 use std::time::Duration;
 
 /// Number of entries to keep before a snapshot, for followers that are only slightly behind.
@@ -36,55 +33,25 @@ impl Server {
     #[cold]
     fn compact(&mut self, io: &mut Io<Self>) {
         let index = self.applied;
-        let store = self.raft.store();
-        let base = index.saturating_sub(KEPT_ENTRIES).max(store.base().index);
-        // Both are available: entries since the last snapshot are in the log, and the store knows
-        // the term before them.
-        let (Ok(term), Ok(base_term)) = (store.term(index), store.term(base)) else { return };
-        let base = LogBase { index: base, term: base_term };
+        let Some(term) = self.log().term_at(index) else { return };
         let data = self.hooks.snapshot_data(&self.machine).into();
         let mut snapshot = Snapshot { data, ..Snapshot::default() };
         let metadata = snapshot.mut_metadata();
         (metadata.index, metadata.term) = (index + self.hooks.snapshot_index_offset(), term);
         *metadata.mut_conf_state() = self.raft.raft.prs().conf().to_conf_state();
-        self.wal.snapshot(&snapshot, base);
+        self.log().compact(snapshot, index.saturating_sub(KEPT_ENTRIES));
         self.persist_hard_state(io);
-        Self::report_snapshot(&snapshot, io);
         self.last_snapshot = index;
-        self.raft.mut_store().replace_snapshot(snapshot, base);
     }
 
-    /// Replaces the log and the state by a leader's snapshot, which must be durable.
+    /// Replaces the state by a leader's snapshot, which must be durable.
     #[cold]
-    pub(super) fn install_snapshot(&mut self, snapshot: &Snapshot, io: &mut Io<Self>) {
-        let base = LogBase::of_snapshot(snapshot);
-        self.raft.mut_store().replace_snapshot(snapshot.clone(), base);
-        self.restore_snapshot(snapshot, io);
-    }
-
-    /// Replaces the state by a leader's snapshot. The log must have been replaced before.
-    #[cold]
-    pub(super) fn restore_snapshot(&mut self, snapshot: &Snapshot, io: &mut Io<Self>) {
+    pub(super) fn restore_snapshot(&mut self, snapshot: &Snapshot) {
         let index = snapshot.get_metadata().index;
         self.machine = StateMachine::decode(&snapshot.data).expect("leaders send whole images");
         self.applied = index;
         self.stall.clear();
         self.last_snapshot = index;
-        Self::report_snapshot(snapshot, io);
-        io.record_fact(Fact::Booted { applied: index, log_last: index });
-        // For the reference model a node starts anew with the state of another one, so its term
-        // must be reported again.
-        self.reporter.repeat_term(io);
-        self.report_configuration(index, io);
-    }
-
-    /// Reports a durable snapshot.
-    pub(super) fn report_snapshot(snapshot: &Snapshot, io: &mut Io<Self>) {
-        let mut digest = StableHasher::default();
-        digest.write(&snapshot.data);
-        let metadata = snapshot.get_metadata();
-        let (index, term) = (metadata.index, metadata.term);
-        io.record_fact(Fact::Snapshot { index, term, digest: digest.finish() });
     }
 
     /// Remembers the recipient of a snapshot. The library sends it nothing else until the

@@ -147,12 +147,14 @@ impl Nemesis {
 
     /// Claims that the system survives crashes between any two effects; what was written stays.
     #[must_use]
+    #[doc(alias("kill", "bounce"))]
     pub const fn crashes(self) -> Nemesis {
         self.with(FaultKind::Crashes)
     }
 
     /// Claims that the system survives power loss, which leaves only a prefix of unsynced data.
     #[must_use]
+    #[doc(alias("power_failure", "torn_write"))]
     pub const fn power_loss(self) -> Nemesis {
         self.with(FaultKind::PowerLoss)
     }
@@ -165,12 +167,14 @@ impl Nemesis {
 
     /// Claims that the system survives processes that freeze for some time.
     #[must_use]
+    #[doc(alias("sigstop", "gc_pause"))]
     pub const fn pauses(self) -> Nemesis {
         self.with(FaultKind::Pauses)
     }
 
     /// Claims that the system survives cuts between groups, nodes, links and single directions.
     #[must_use]
+    #[doc(alias("split_brain", "netsplit"))]
     pub const fn partitions(self) -> Nemesis {
         self.with(FaultKind::Partitions)
     }
@@ -183,6 +187,7 @@ impl Nemesis {
 
     /// Claims that the system survives lost messages.
     #[must_use]
+    #[doc(alias("drop", "packet_loss"))]
     pub const fn loss(self) -> Nemesis {
         self.with(FaultKind::Loss)
     }
@@ -195,12 +200,14 @@ impl Nemesis {
 
     /// Claims that the system survives messages that arrive twice.
     #[must_use]
+    #[doc(alias("duplicate", "duplication"))]
     pub const fn doubles(self) -> Nemesis {
         self.with(FaultKind::Doubles)
     }
 
     /// Claims that the system survives messages that wait until the next one has passed.
     #[must_use]
+    #[doc(alias("reorder", "reordering"))]
     pub const fn overtaking(self) -> Nemesis {
         self.with(FaultKind::Overtaking)
     }
@@ -227,6 +234,7 @@ impl Nemesis {
 
     /// Claims that the system survives clocks that jump ahead, so that timers fire early.
     #[must_use]
+    #[doc(alias("clock_jump", "clock_skew"))]
     pub const fn hurry(self) -> Nemesis {
         self.with(FaultKind::Hurry)
     }
@@ -259,6 +267,7 @@ impl Nemesis {
     /// Claims that the system survives disks that lose or corrupt durable data, on at most `nodes`
     /// nodes per run. This sets [`Nemesis::damaged_at_most`].
     #[must_use]
+    #[doc(alias("bit_rot", "disk_corruption"))]
     pub const fn damage(self, nodes: u32) -> Nemesis {
         self.with(FaultKind::Damage).damaged_at_most(nodes)
     }
@@ -304,6 +313,7 @@ impl Nemesis {
     /// Adds a disturbance that the node under test implements, with the range of arguments to
     /// choose from.
     #[must_use]
+    #[doc(alias("custom_fault", "buggify"))]
     pub fn disturbance(mut self, name: &str, arguments: RangeInclusive<u64>) -> Nemesis {
         self.disturbances.push(Disturbance { name: one_word(name), arguments, is_lasting: false });
         self.with(FaultKind::Disturbances)

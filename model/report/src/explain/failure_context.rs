@@ -29,6 +29,8 @@ pub struct FailureContext<'a, N: Node> {
     pub trace: &'a Trace<N>,
     /// The log that the reference model has refused, or else the one without a group.
     pub log: Log<'a>,
+    /// The node that panicked or whose fact the reference model has refused, and the order number of that.
+    pub(crate) broken_event: Option<(NodeId, u64)>,
     /// The operations that the timeline shows, as indices in the history.
     pub shown_operations: BTreeSet<usize>,
     operations_by_request: BTreeMap<RequestId, usize>,
@@ -69,9 +71,19 @@ impl<'a, N: Node> FailureContext<'a, N> {
         shown_operations.retain(|place| *place < operations.len());
         let observation = observe(trace, counterexample.schedule.nodes);
         let refused = Clause::of_failure(&counterexample.violation.failure)
-            .filter(|_| trace.remarks.groups.have_facts())
             .and_then(|clause| first_refusal(&observation, SkippedClauses::all_but(clause)));
+        let broken_event = match (&refused, &trace.end) {
+            (Some((_, refusal)), _) => Some((refusal.record.node, refusal.record.order)),
+            (None, End::Panicked(panic))
+                if counterexample.violation.failure.panic_file().is_some() =>
+            {
+                Some((panic.node, panic.at.order))
+            }
+            _ => None,
+        };
+        let refused = refused.filter(|_| trace.remarks.groups.have_facts());
         let mut context = FailureContext {
+            broken_event,
             log: refused.map_or(Log { group: None, facts: &trace.facts }, |(log, _)| log),
             counterexample,
             trace,

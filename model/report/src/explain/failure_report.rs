@@ -102,6 +102,9 @@ pub fn report_of_context<N: Node>(
     for (label, text) in context.needed_messages.iter().map(LateMessage::describe) {
         lines_below.extend(labelled(label, &text, usize::MAX));
     }
+    for text in super::message_chain::describe_message_chain(context) {
+        lines_below.extend(labelled("message", &text, usize::MAX));
+    }
     for (label, text) in decisive.iter().flat_map(|found| decisive_moments(context, found)) {
         lines_below.extend(labelled(label, &text, usize::MAX));
     }

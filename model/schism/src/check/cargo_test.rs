@@ -18,6 +18,12 @@ use schism_search::saved_failure::owner::default_root;
 use std::panic::Location;
 use std::path::{Path, PathBuf};
 use std::sync::Once;
+#[cfg(feature = "state-machine")]
+use {
+    crate::engine::{explain::report_failure, shrink::shrink_failure},
+    schism_core::schedule::Schedule,
+    schism_search::{any_node::AnyOp, counterexample::Cost},
+};
 
 #[track_caller]
 pub(crate) fn run_test(mut engine: Engine) {
@@ -62,6 +68,20 @@ pub(crate) fn run_test(mut engine: Engine) {
     // The report above is the message. This skips the panic hook, which would print another
     // one.
     std::panic::resume_unwind(Box::new(format!("{name}: see the report above")));
+}
+
+/// Shrinks a schedule that fails in a test of another runner, and returns its short report. `None` if it passes.
+#[cfg(feature = "state-machine")]
+pub(super) fn report_schedule(mut engine: Engine, schedule: Schedule<AnyOp>) -> Option<String> {
+    if engine.subject.name.is_empty() {
+        engine.subject.name = test_name(Location::caller());
+    }
+    (engine.subject.is_test, engine.subject.is_state_machine_test) = (true, true);
+    let engine = engine.prepare().ok()?;
+    let found = shrink_failure(&engine, schedule, &Cost::default(), &mut |_, _| {})?;
+    let mut checked = CheckReport::new(&engine.subject.name);
+    report_failure(&engine, &mut checked, &found, None);
+    Some(store_result(&engine.subject.name, &engine.subject.owner().id(), checked))
 }
 
 /// Writes the files of a result, and returns the text to print. That is abridged only if a file has the full report.

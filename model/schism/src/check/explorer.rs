@@ -236,6 +236,12 @@ pub trait ExploredNodes: Send + Sync {
     /// The schedule of a path, given by the indices of its steps, or `None` if there is no such
     /// path.
     fn schedule(&self, indices: &[usize]) -> Option<String>;
+
+    /// The number of states computed so far, the number of different ones, and the length of the longest path.
+    #[doc(hidden)]
+    fn counters(&self) -> Option<[usize; 3]> {
+        None
+    }
 }
 
 /// The contents of the page besides the model.
@@ -271,7 +277,9 @@ impl ExplorerPage {
             "/" => self.rewrite_main_page(&body),
             // The Explorer only visits the states that a reader opens.
             "/app.js" => body.replace("'🔎 Searching: '", NOT_FOUND),
-            "/.status" => self.replace_model_name(&self.add_known_failure(&body)),
+            "/.status" => {
+                self.replace_counters(self.replace_model_name(&self.add_known_failure(&body)))
+            }
             _ if request_path.starts_with("/.states") => self.add_known_failure(&body),
             _ => body,
         }
@@ -316,6 +324,22 @@ impl ExplorerPage {
         let name = name.replace('\\', "\\\\").replace('"', "\\\"");
         let (entry, path) = (format!("[\"Always\",\"{name}\","), self.opening_url_path());
         body.replace(&format!("{entry}null]"), &format!("{entry}\"{path}\"]"))
+    }
+
+    /// Replaces the counters of the Explorer's own search, which never starts, with those of the states that were shown.
+    fn replace_counters(&self, mut body: String) -> String {
+        let counters = self.nodes.as_ref().and_then(|nodes| nodes.counters()).into_iter().flatten();
+        for (key, count) in
+            ["\"state_count\":", "\"unique_state_count\":", "\"max_depth\":"].iter().zip(counters)
+        {
+            if let Some((before, rest)) = body.split_once(key) {
+                body = format!(
+                    "{before}{key}{count}{}",
+                    rest.trim_start_matches(|it: char| it.is_ascii_digit())
+                );
+            }
+        }
+        body
     }
 
     /// Replaces the model's name in the Explorer's status, a Rust type, with the title.

@@ -1,5 +1,12 @@
-//! Adapts a check to `prop_state_machine!` of the crate `proptest-state-machine`: the transitions
-//! are steps of a schedule, and the system under test is a simulated cluster that is judged after
+//! Connects Schism to the crate `proptest-state-machine`, in two ways.
+//!
+//! - If you have a `ReferenceStateMachine`, implement [`Responses`] for it, and use [`Concurrent`] as the `Spec` of
+//!   your node. `schism docs proptest-state-machine` prints an example.
+//! - If `prop_state_machine!` is to generate and run the cases of a check, use [`StateMachineAdapter`].
+//!
+//! # The adapter
+//!
+//! The transitions are steps of a schedule, and the system under test is a simulated cluster that is judged after
 //! each step.
 //!
 //! Such a test draws all transitions from the reference before the system under test runs.
@@ -50,18 +57,33 @@
 //! # a_store_without_faults_is_linearizable();
 //! ```
 
+mod concurrent;
+
+pub use concurrent::{Concurrent, ModelState, Reply, Responses};
+
+use super::cargo_test::report_schedule;
 use super::{Check, RunVerdict, ScheduleOf, Subject};
 use proptest::prelude::{BoxedStrategy, Strategy, any};
+use proptest::test_runner::Config;
 use proptest_state_machine::{ReferenceStateMachine, StateMachineTest};
 use schism_core::node::Node;
-use schism_core::quote;
 use schism_core::schedule::{Action, Schedule, Step, When};
 use schism_history::id::ClientId;
 use schism_history::seed::{Draws, Seed};
 use schism_history::spec::Spec;
+use schism_history::verdict::Failure;
+use schism_recording::observation::observe;
+use schism_search::any_node::erase;
+use schism_search::counterexample::NEVER_REACHED;
 use schism_search::generate::{Shape, generate, random_node};
 use schism_simulator::Op;
+use std::any::TypeId;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::marker::PhantomData;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 /// Names the check that a state machine test runs. Its `boot` function, claim and properties are
@@ -79,11 +101,42 @@ pub trait StateMachineTarget: 'static {
 pub struct StateMachineAdapter<T>(PhantomData<fn() -> T>);
 
 /// The reference's state: the schedule so far, and the shape of further steps.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct ReferenceState<Op> {
     /// The schedule so far.
     pub schedule: Schedule<Op>,
     shape: Shape,
+}
+
+impl<Op> fmt::Debug for ReferenceState<Op> {
+    /// Takes one line, since proptest prints it with each failure.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Schedule { nodes, steps, .. } = &self.schedule;
+        write!(f, "ReferenceState {{ nodes: {nodes}, steps: {}, .. }}", steps.len())
+    }
+}
+
+/// The knowledge that the cases of one test share. The macro has no place for it.
+#[derive(Default)]
+struct TestState {
+    cases: u32,
+    /// The conditions of [`Check::reaches`] that some case has met.
+    reached: BTreeSet<String>,
+    /// Each failure with its report, so that it is not shrunk again for each candidate of proptest.
+    reports: BTreeMap<Failure, String>,
+}
+
+thread_local! {
+    static TESTS: RefCell<BTreeMap<TypeId, TestState>> = const { RefCell::new(BTreeMap::new()) };
+}
+
+fn with_state<T: 'static, R>(use_state: impl FnOnce(&mut TestState) -> R) -> R {
+    TESTS.with_borrow_mut(|tests| use_state(tests.entry(TypeId::of::<T>()).or_default()))
+}
+
+/// Fails a case. This skips the panic hook, which would print the message for each candidate of proptest's shrinker.
+fn fail(message: String) -> ! {
+    std::panic::resume_unwind(Box::new(message))
 }
 
 /// The system under test: a cluster, and the schedule so far.
@@ -143,16 +196,64 @@ impl<T: StateMachineTarget> StateMachineTest for StateMachineAdapter<T> {
     /// A property was broken, or the verdict is unknown.
     fn check_invariants(simulated: &Self::SystemUnderTest, _: &ReferenceState<Op<T::Node>>) {
         let SimulatedCluster { subject, schedule } = simulated;
-        match subject.run_and_judge(schedule).1 {
+        let (trace, verdict) = subject.run_and_judge(schedule);
+        let observation = observe(&trace, schedule.nodes);
+        let reached = subject.reaches.iter().filter(|it| it.reached(&observation));
+        let reached: Vec<String> = reached.map(|it| it.name.clone()).collect();
+        with_state::<T, _>(|state| state.reached.extend(reached));
+        match verdict {
             RunVerdict::Held => {}
-            RunVerdict::Broken(violation) => panic!(
-                "{}\n{}\n{}\nSCHISM_REPLAY={}",
-                violation.failure,
-                violation.headline,
-                violation.explanation,
-                quote::shell(&schedule.one_line())
-            ),
-            RunVerdict::Unknown(reason) => panic!("unknown: {reason}\n{schedule}"),
+            RunVerdict::Broken(violation) => {
+                let known =
+                    with_state::<T, _>(|state| state.reports.get(&violation.failure).cloned());
+                let erased = || erase::<SpecOf<T>>().schedule(schedule);
+                let report = known.or_else(|| report_schedule(T::check().engine(), erased()));
+                let report =
+                    report.unwrap_or_else(|| format!("{}\n{schedule}", violation.explanation));
+                let message = format!("{}\n\n{report}\n", violation.failure);
+                with_state::<T, _>(|state| state.reports.insert(violation.failure, report));
+                fail(message)
+            }
+            RunVerdict::Unknown(reason) => fail(format!("unknown: {reason}\n{schedule}")),
+        }
+    }
+
+    /// Runs one case, or else the schedule in `SCHISM_REPLAY`.
+    ///
+    /// # Panics
+    /// The case fails, or it is the last one and no case has met a condition of [`Check::reaches`].
+    fn test_sequential(
+        config: Config,
+        state: ReferenceState<Op<T::Node>>,
+        steps: Vec<Step<Op<T::Node>>>,
+        seen_steps: Option<Arc<AtomicUsize>>,
+    ) {
+        let number = with_state::<T, _>(|test| {
+            test.cases += 1;
+            test.cases
+        });
+        let check = T::check();
+        if check.settings.replay.is_some() {
+            if number == 1 {
+                check.run();
+            }
+            return;
+        }
+        let mut simulated = Self::init_test(&state);
+        Self::check_invariants(&simulated, &state);
+        for step in steps {
+            seen_steps.iter().for_each(|count| _ = count.fetch_add(1, Ordering::SeqCst));
+            simulated = <Self as StateMachineTest>::apply(simulated, &state, step);
+            Self::check_invariants(&simulated, &state);
+        }
+        let mut names = check.subject.reaches.iter().map(|it| &it.name);
+        let missed = with_state::<T, _>(|test| {
+            names.find(|name| {
+                number == config.cases && test.reports.is_empty() && !test.reached.contains(*name)
+            })
+        });
+        if let Some(name) = missed {
+            fail(format!("{NEVER_REACHED}{name}, in {number} cases"));
         }
     }
 }

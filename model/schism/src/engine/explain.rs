@@ -196,10 +196,12 @@ fn suggested_commands(
     }
     let line = quote::shell(&subject.pin_version(counterexample.schedule.one_line()));
     let test = test_filter(subject);
+    // In a state machine test, only proptest can save a failure.
+    let is_own_test = !subject.is_state_machine_test;
     NextCommands {
-        rerun: Some(format!("cargo test {test}")),
+        rerun: is_own_test.then(|| format!("cargo test {test}")),
         reproduce: Some(format!("SCHISM_REPLAY={line} cargo test {test}")),
-        explore: Some(format!("SCHISM=explore cargo test {test}")),
+        explore: is_own_test.then(|| format!("SCHISM=explore cargo test {test}")),
         saved_at: file.map(|file| file.display().to_string()),
         page,
         ..NextCommands::default()

@@ -124,6 +124,8 @@ pub struct Subject<N: Node> {
     pub(crate) name: String,
     /// Whether it runs as a test, whose package and binary belong to its identity.
     pub(crate) is_test: bool,
+    /// Whether `prop_state_machine!` generates its cases.
+    pub(crate) is_state_machine_test: bool,
     /// The type name of the nodes' specification. It tells apart the files of the checks in one test.
     pub(crate) spec_name: &'static str,
     /// Creates operations for the clients.
@@ -205,6 +207,7 @@ impl<N: Node> Clone for Subject<N> {
         Subject {
             name: self.name.clone(),
             is_test: self.is_test,
+            is_state_machine_test: self.is_state_machine_test,
             spec_name: self.spec_name,
             operations: self.operations.clone(),
             boot: self.boot.clone(),
@@ -288,6 +291,7 @@ impl<N: Node> Subject<N> {
         Subject {
             name: String::new(),
             is_test: false,
+            is_state_machine_test: false,
             spec_name: std::any::type_name::<N::Spec>(),
             operations,
             boot: None,

@@ -26,7 +26,7 @@ use schism_core::schedule::{Action, Schedule, Step, When};
 use schism_history::time::Time;
 use schism_simulator::{LoopIteration, Op};
 use stateright::{Model, Path, Property};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::fmt::Display;
 use std::hash::{Hash, Hasher};
@@ -47,14 +47,28 @@ pub struct SimulationModel<N: Node> {
     cached_bytes: AtomicUsize,
     /// While this is set, no new states are computed.
     stop: StopFlag,
+    visited: Mutex<VisitedStates>,
+}
+
+/// The states that have been computed so far.
+#[derive(Default)]
+struct VisitedStates {
+    count: usize,
+    identities: BTreeSet<u64>,
+    depth_max: usize,
 }
 
 /// A state: the end of a path. It is cheap to clone.
 pub(crate) struct SimulationState<Op>(Arc<StateDetails<Op>>);
 
+/// A state, and the move that leaves it.
+type Source<'a, Op> = (&'a SimulationState<Op>, &'a Move<Op>);
+
 /// The known data about a state.
 struct StateDetails<Op> {
     path: RunPath<Op>,
+    /// The number of states on the way to it, including itself.
+    depth: usize,
     /// Digest of everything that can influence what happens next. States with the same digest count
     /// as equal.
     identity: u64,
@@ -115,6 +129,7 @@ impl<N: Node> SimulationModel<N> {
             initial: OnceLock::new(),
             cached_bytes: AtomicUsize::new(0),
             stop: StopFlag::default(),
+            visited: Mutex::default(),
         }
     }
 
@@ -160,7 +175,7 @@ impl<N: Node> SimulationModel<N> {
             quiesce_events: None,
             open_menu: None,
         };
-        let first = || self.compute_state(path, None, 0).expect("a run without steps has a state");
+        let first = || self.compute_state(path, None).expect("a run without steps has a state");
         self.initial.get_or_init(first).clone()
     }
 
@@ -179,21 +194,21 @@ impl<N: Node> SimulationModel<N> {
         if self.stop.is_requested() {
             return None;
         }
-        let next = self.compute_state(step.extend_path(&at.0.path), Some(step), at.0.facts);
+        let next = self.compute_state(step.extend_path(&at.0.path), Some((at, step)));
         let size = next.as_ref().map_or(0, |next| next.0.size());
         self.cached_bytes.fetch_add(size, Ordering::Relaxed);
         known.insert(index, next.clone());
         next
     }
 
-    /// Runs a path and describes the state at its end. `facts_before` is the number of facts that
-    /// were reported before the last move.
+    /// Runs a path and describes the state at its end. `source` is the state before it, with the last move.
     fn compute_state(
         &self,
         path: RunPath<Op<N>>,
-        last_move: Option<&Move<Op<N>>>,
-        facts_before: usize,
+        source: Option<Source<'_, Op<N>>>,
     ) -> Option<SimulationState<Op<N>>> {
+        let (before, last_move) = source.unzip();
+        let facts_before = before.map_or(0, |state| state.0.facts);
         let result = catch_unwind(AssertUnwindSafe(|| {
             if path.quiesces {
                 Some(self.state_after_quiesce(&path, last_move))
@@ -207,7 +222,11 @@ impl<N: Node> SimulationModel<N> {
             // property.
             Err(_) => self.panicked_state(&path),
         };
-        details.path = path;
+        (details.path, details.depth) = (path, before.map_or(1, |state| state.0.depth + 1));
+        let mut visited = self.visited.lock().unwrap_or_else(PoisonError::into_inner);
+        visited.count += 1;
+        visited.identities.insert(details.identity);
+        visited.depth_max = visited.depth_max.max(details.depth);
         Some(SimulationState(Arc::new(details)))
     }
 
@@ -229,6 +248,7 @@ impl<N: Node> SimulationModel<N> {
         let holds = vec![false; self.names.len()];
         StateDetails {
             path: path.clone(),
+            depth: 0,
             identity,
             moves: Vec::new(),
             next: Mutex::default(),
@@ -256,6 +276,11 @@ impl<N: Node> ExploredNodes for SimulationModel<N> {
             self.cached_bytes.store(0, Ordering::Relaxed);
         }
         self.stop.clone()
+    }
+
+    fn counters(&self) -> Option<[usize; 3]> {
+        let visited = self.visited.lock().unwrap_or_else(PoisonError::into_inner);
+        Some([visited.count, visited.identities.len(), visited.depth_max])
     }
 
     fn schedule(&self, indices: &[usize]) -> Option<String> {

@@ -157,22 +157,42 @@ impl<N: Node> SimulationModel<N> {
         all
     }
 
-    /// A write, and a read of the same key, at each node that is up. The first free client sends
-    /// them.
+    /// A write and a read of each key of the recorded run, at each node that is up. The first free client sends them.
     fn requests(&self, run: &RunState<N>) -> Vec<Action<Op<N>>> {
         let Some(client) = (0..CLIENTS).map(ClientId).find(|client| !is_waiting(run, *client))
         else {
             return Vec::new();
         };
-        let history = &run.trace.history.operations;
-        let write = (self.subject.operations.probe)(1 + history.len() as u64);
-        let read = N::Spec::read_back(&write);
+        let operations = self.operations(1 + run.trace.history.operations.len() as u64);
+        let nodes = run.nodes.iter().filter(|state| !state.is_down);
+        let at_each = nodes.flat_map(|state| operations.iter().map(|op| (state.node, op.clone())));
+        at_each.map(|(node, op)| Action::Request { client, to: NodeId::into(node), op }).collect()
+    }
+
+    /// The operations on the first keys of the recorded run, or else on the key of a probe. Writes have this value.
+    fn operations(&self, unique: u64) -> Vec<Op<N>> {
+        const OPERATIONS_MAX: usize = 6;
         let mut all = Vec::new();
-        for state in run.nodes.iter().filter(|state| !state.is_down) {
-            let to = || NodeId::into(state.node);
-            all.push(Action::Request { client, to: to(), op: write.clone() });
-            let read = read.clone().map(|op| Action::Request { client, to: to(), op });
-            all.extend(read);
+        for step in &self.recorded_run.recorded_schedule.steps {
+            let Action::Request { op, .. } = &step.action else { continue };
+            let mut writes = N::Spec::write_again(op, unique);
+            if writes.is_empty() {
+                writes.push(op.clone());
+            }
+            for op in writes
+                .into_iter()
+                .flat_map(|write| [N::Spec::read_back(&write), Some(write)].into_iter().rev())
+                .flatten()
+            {
+                if !all.contains(&op) && all.len() < OPERATIONS_MAX {
+                    all.push(op);
+                }
+            }
+        }
+        if all.iter().all(N::Spec::is_read) {
+            let write = (self.subject.operations.probe)(unique);
+            let read = N::Spec::read_back(&write).filter(|read| !all.contains(read));
+            all.extend([write].into_iter().chain(read));
         }
         all
     }

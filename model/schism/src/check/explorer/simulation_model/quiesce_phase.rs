@@ -20,7 +20,7 @@ fn run_events<N: Node>(
     recording: Recording,
     limit: usize,
 ) -> (Trace<N>, Vec<String>) {
-    let steps = QuiesceSteps { limit, descriptions: RefCell::default() };
+    let steps = QuiesceSteps { limit, descriptions: RefCell::default(), files: RefCell::default() };
     let trace = subject.run_in_mode(schedule, recording, RunMode::Quiescing(&steps));
     (trace, steps.descriptions.take())
 }
@@ -61,6 +61,16 @@ impl<N: Node> SimulationModel<N> {
         let (trace, _) = run_events(&self.subject, &schedule, recording, events);
         let verdict = judge(&self.subject, &trace, schedule.nodes);
         (trace, verdict)
+    }
+
+    /// For each node, a line for each of its files at the end of such a path.
+    pub(super) fn files_in_quiesce(&self, path: &RunPath<Op<N>>) -> Vec<Vec<String>> {
+        let (limit, (descriptions, files)) =
+            (path.quiesce_events.unwrap_or(usize::MAX), Default::default());
+        let steps = QuiesceSteps { limit, descriptions, files };
+        let schedule = self.recorded_run.schedule(path);
+        self.subject.run_in_mode(&schedule, Recording::default(), RunMode::Quiescing(&steps));
+        steps.files.take()
     }
 
     /// The moves after this number of events of the quiesce phase.

@@ -11,10 +11,11 @@ use schism_core::schedule::Schedule;
 use schism_history::history::Outcome;
 use schism_history::id::NodeId;
 use schism_history::seed::StableHasher;
+use schism_history::spec::Spec;
 use schism_recording::trace::{End, StepRecord, Trace};
 use schism_reference::{PersistentLogChecker, Timeline};
 use schism_report::erased::reference_timeline;
-use schism_simulator::{NOTE_NOT_TRIGGERED, Op, Recording, RunState};
+use schism_simulator::{NOTE_NOT_TRIGGERED, Op, Recording, RunState, catch_panic_text};
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write};
 use std::hash::{Hash, Hasher};
@@ -65,6 +66,7 @@ impl<N: Node> SimulationModel<N> {
             text.push_str("Choose from the list on the left; the path above it leads back.\n\n");
         }
         write_nodes(&mut text, &run, &timeline, facts_before);
+        write_specification(&mut text, &run.trace);
         write_pending(&mut text, &run);
         text.push_str(&self::schedule_section(&schedule));
         let ended = !matches!(run.trace.end, End::Open);
@@ -73,6 +75,7 @@ impl<N: Node> SimulationModel<N> {
         let facts = run.trace.facts.len();
         Some(StateDetails {
             path: path.clone(),
+            depth: 0,
             identity,
             moves,
             next: Mutex::default(),
@@ -96,7 +99,8 @@ impl<N: Node> SimulationModel<N> {
         self.write_verdict(&mut text, last_move, &verdict, events.is_none());
         let when = if events.is_some() { "IN" } else { "AFTER" };
         write_text(&mut text, format_args!("NODES {when} THE QUIESCE PHASE\n"));
-        write_nodes_after_quiesce(&mut text, &trace, schedule.nodes);
+        write_nodes_after_quiesce(&mut text, &trace, schedule.nodes, &self.files_in_quiesce(path));
+        write_specification(&mut text, &trace);
         text.push_str("CLIENTS\n");
         write_clients(&mut text, &trace);
         text.push('\n');
@@ -105,6 +109,7 @@ impl<N: Node> SimulationModel<N> {
         let holds = self.property_results(&verdict);
         StateDetails {
             path: path.clone(),
+            depth: 0,
             identity,
             moves: events.map_or_else(Vec::new, |events| self.quiesce_moves(path, events)),
             next: Mutex::default(),
@@ -171,6 +176,7 @@ fn write_nodes<N: Node>(
             write_text(text, format_args!("      shows      {view}\n"));
         }
         write_gauges(text, &gauges, node.node);
+        write_files(text, &node.files);
         let describe =
             |state: &PersistentLogChecker| state.describe_node(node.node).filter(|_| has_facts);
         let (previous, current) =
@@ -187,7 +193,12 @@ fn write_nodes<N: Node>(
 
 /// Prints the last view of each node, and the reference model's state for it, after the quiesce
 /// phase.
-fn write_nodes_after_quiesce<N: Node>(text: &mut String, trace: &Trace<N>, nodes: u32) {
+fn write_nodes_after_quiesce<N: Node>(
+    text: &mut String,
+    trace: &Trace<N>,
+    nodes: u32,
+    files: &[Vec<String>],
+) {
     let timeline = reference_timeline(nodes, &trace.facts);
     if timeline.refused().is_some() {
         text.push_str("  The reference model has stopped at the first fact that it refused.\n");
@@ -200,11 +211,30 @@ fn write_nodes_after_quiesce<N: Node>(text: &mut String, trace: &Trace<N>, nodes
             write_text(text, format_args!("      shows      {:?}\n", recorded.view));
         }
         write_gauges(text, &gauges, node);
+        write_files(text, files.get(node.index()).map_or(&[], Vec::as_slice));
         if let Some(description) = timeline.last().describe_node(node).filter(|_| has_facts) {
             write_text(text, format_args!("      reference  {description}\n"));
         }
     }
     text.push('\n');
+}
+
+fn write_files(text: &mut String, files: &[String]) {
+    for (line, file) in files.iter().enumerate() {
+        write_text(text, format_args!("      {:<11}{file}\n", if line == 0 { "disk" } else { "" }));
+    }
+}
+
+/// Prints the state that the sequential specification has after the acknowledged writes.
+fn write_specification<N: Node>(text: &mut String, trace: &Trace<N>) {
+    let states = catch_panic_text(|| N::Spec::describe_states(&trace.history)).unwrap_or_default();
+    if !states.is_empty() {
+        text.push_str(
+            "REFERENCE MODEL, AFTER THE ACKNOWLEDGED WRITES IN THE ORDER OF THEIR RESPONSES\n",
+        );
+        states.iter().for_each(|state| write_text(text, format_args!("  {state}\n")));
+        text.push('\n');
+    }
 }
 
 /// Prints the gauges of a node, if it has any.
