@@ -2,6 +2,7 @@
 //!
 //! The facts of a group are not in [`Trace::facts`], so code that assumes a single log never sees a mixture.
 
+use crate::configurations::Configurations;
 use crate::trace::{EventKind, EventRecord, Trace};
 use schism_core::fact::{Config, Fact, FactRecord, NodeSet};
 use schism_core::fault::{Nemesis, Target};
@@ -28,8 +29,7 @@ pub struct GroupRecord {
     pub facts: Vec<FactRecord>,
     /// Each new role of a node, in order. A node that goes down loses its role without an entry.
     pub roles: Vec<(Moment, NodeId, Role)>,
-    /// The reported configuration with the highest index.
-    newest_config: Option<(u64, Config)>,
+    configurations: Configurations,
 }
 
 impl GroupRecord {
@@ -37,7 +37,7 @@ impl GroupRecord {
     #[doc(hidden)]
     pub fn config(&self) -> Option<Config> {
         let declared = self.members.map(|voters| Config { voters, ..Config::default() });
-        self.newest_config.map(|(_, config)| config).or(declared)
+        self.configurations.newest().or(declared)
     }
 
     /// The nodes that never were in the group. Empty if its members are unknown.
@@ -54,13 +54,10 @@ impl GroupRecord {
     }
 
     fn add_fact(&mut self, record: FactRecord) {
-        if let Fact::Configured { index, config } = record.fact
-            && !config.voters.is_empty()
-            && self.newest_config.is_none_or(|(newest, _)| index >= newest)
-        {
-            self.newest_config = Some((index, config));
-        }
         self.facts.push(record);
+        if !matches!(record.fact, Fact::Configured { config, .. } if config.voters.is_empty()) {
+            self.configurations.observe(&self.facts);
+        }
     }
 }
 

@@ -6,6 +6,7 @@
 
 pub mod account;
 pub mod behaviour;
+pub mod configurations;
 pub mod fact_reader;
 pub mod fault_timeline;
 pub(crate) mod group_record;

@@ -22,7 +22,6 @@ pub use panic_guard::catch_panic_text;
 use process::Process;
 use quiesce::Quiesce;
 use run_state::StateTracker;
-use schism_core::fact::Config;
 use schism_core::fault::Fault;
 use schism_core::node::{Event, Io, Node};
 use schism_core::run_options::RunOptions;
@@ -34,6 +33,7 @@ use schism_history::seed::{Seed, StableHasher};
 use schism_history::spec::Spec;
 use schism_history::time::Time;
 use schism_recording::behaviour::BehaviourRecorder;
+use schism_recording::configurations::Configurations;
 use schism_recording::landmark::{Cause, Origin};
 use schism_recording::trace::{Digest, End, Trace};
 use std::any::Any;
@@ -274,8 +274,7 @@ struct Simulator<'a, N: Node> {
 
     /// Whether any node has reported which members it knows.
     reports_members: bool,
-    /// The newest reported configuration, and the log index that introduced it.
-    newest_config: Option<(u64, Config)>,
+    configurations: Configurations,
     /// `None` until a program reports a fact.
     fact_reader: Option<Box<schism_recording::fact_reader::FactReader>>,
     behaviours: BehaviourRecorder,
@@ -360,7 +359,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             wake_ups: wake_ups::WakeUps::default(),
 
             reports_members: false,
-            newest_config: None,
+            configurations: Configurations::default(),
             fact_reader: None,
             behaviours: BehaviourRecorder::new(schedule.nodes),
             points: None,

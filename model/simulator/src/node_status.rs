@@ -94,16 +94,14 @@ impl<N: Node> Simulator<'_, N> {
             return;
         }
         let record = self.record_event_of_fact(node, fact);
+        let has_new_voters = self.configurations.observe(&self.trace.facts);
+        if has_new_voters {
+            self.timeline.mark_changed();
+        }
         match fact {
             Fact::Applied { .. } | Fact::Booted { .. } => self.check_settled(),
+            Fact::Configured { .. } if has_new_voters => self.check_settled(),
             Fact::Member(_) => self.update_membership(&record),
-            Fact::Configured { index, config }
-                if self.newest_config.is_none_or(|(newest, _)| index >= newest) =>
-            {
-                self.newest_config = Some((index, config));
-                self.timeline.mark_changed();
-                self.check_settled();
-            }
             _ => {}
         }
     }

@@ -4,7 +4,7 @@
 //! All faults and all noise end, nodes that are down start, and messages that were held back are
 //! delivered. Then the simulator carries out the tasks of an [`Ending`].
 //! The voters are those of the newest reported
-//! configuration, or all nodes if none was reported. Removed nodes and learners are not checked.
+//! configuration that was not overwritten, or all nodes if none was reported. Removed nodes and learners are not checked.
 //!
 //! The nodes keep their random election timeouts in this phase. With fixed ones, healthy systems
 //! would fail to elect a leader.
@@ -60,7 +60,7 @@ impl<N: Node> HealedCluster<N> for Simulator<'_, N> {
 
     /// The voters, by increasing id.
     fn readers(&self) -> Vec<NodeId> {
-        let voters = self.newest_config.map(|(_, config)| config.voters.0 | config.outgoing.0);
+        let voters = self.configurations.newest().map(|config| config.voters.0 | config.outgoing.0);
         let servers = self.processes.iter().filter(|process| process.serves_clients);
         let all = servers.map(|process| process.io.id);
         all.filter(|node| voters.is_none_or(|voters| NodeSet(voters).contains(*node))).collect()

@@ -83,7 +83,7 @@ impl<N: Node> Simulator<'_, N> {
         let servers =
             self.processes.iter().filter(|it| it.serves_clients || self.operator.is_some());
         let servers = servers.map(|process| process.io.id).collect();
-        let newest = self.newest_config.map(|(_, config)| config);
+        let newest = self.configurations.newest();
         let mut sets = voter_sets(&self.trace.facts, servers, newest, since);
         for group in &self.trace.remarks.groups.all {
             let first = group.members.unwrap_or_default().iter().collect();

@@ -275,8 +275,6 @@ impl<N: Node> ObservedCluster for Simulator<'_, N> {
     }
 
     fn configuration(&self) -> Option<Config> {
-        self.newest_config
-            .map(|(_, config)| config)
-            .or_else(|| self.trace.remarks.groups.main_config())
+        self.configurations.newest().or_else(|| self.trace.remarks.groups.main_config())
     }
 }
