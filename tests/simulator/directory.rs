@@ -68,6 +68,9 @@ fn a_change_of_a_name_is_durable_after_the_right_sync() {
         ("append a 123; sync a; truncate a 1; append a 4", "14,,", "123,,"),
         ("append a 123; sync a; truncate a 1; append a 4; sync a", "14,,", "14,,"),
         ("append a 123; sync a; truncate a 0; sync a", ",,", ",,"),
+        ("append a 1; sync a; delete a; sync a", ",,", "1,,"),
+        ("append a 1; sync a; rename a b; sync a", ",1,", "1,,"),
+        ("append a 1; append c 2; sync a; sync c; rename a b; truncate c 0; sync c", ",1,", "1,,"),
     ] {
         let found = ["crash n1", "power-loss n1"].map(|fault| files_after(commands, fault));
         assert_eq!(found, [crashed, lost], "{commands}");
@@ -80,4 +83,10 @@ fn a_power_loss_can_keep_the_first_changes() {
     for (kept, expected) in [("50%", ",2,"), ("100%", ",,2"), ("page 2 of every 2", ",,2")] {
         assert_eq!(files_after(commands, &format!("power-loss n1 keeping {kept}")), expected);
     }
+}
+
+#[test]
+fn a_power_loss_can_keep_a_truncation_and_lose_the_new_data() {
+    let commands = "append a 12; sync a; truncate a 0; append a 34";
+    assert_eq!(files_after(commands, "power-loss n1 keeping 50%"), "3,,");
 }

@@ -11,9 +11,32 @@ pub(super) const DIRECTORY: &str = "(directory)";
 /// These separate the fields of a change, and end a change. Names must not contain them.
 const FIELD: char = '\u{1f}';
 const END: char = '\u{1e}';
-/// The first field of a change.
-const RENAME_OF_SYNCED_FILE: &str = "synced";
-const OTHER_CHANGE: &str = "other";
+
+/// The first field of a change. A rename binds its new name first.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Kind {
+    Truncation,
+    Deletion,
+    Rename,
+    RenameOfSyncedFile,
+}
+
+impl Kind {
+    const ALL: [Kind; 4] =
+        [Kind::Truncation, Kind::Deletion, Kind::Rename, Kind::RenameOfSyncedFile];
+
+    const fn word(self) -> &'static str {
+        match self {
+            Kind::Truncation => "truncation",
+            Kind::Deletion => "deletion",
+            Kind::Rename | Kind::RenameOfSyncedFile => "rename",
+        }
+    }
+
+    fn of(change: &str) -> Option<Kind> {
+        Kind::ALL.get(change.split(FIELD).next()?.parse::<usize>().ok()?).copied()
+    }
+}
 
 /// A value of the cell: the number of the first changes that a sync has covered, and then all changes.
 #[derive(Clone, Default)]
@@ -32,9 +55,8 @@ fn bindings(change: &str) -> impl Iterator<Item = (&str, &str)> {
 ///
 /// # Panics
 /// A name contains one of the separators.
-pub(super) fn change(bound: &[(&str, &str)], renames_synced_file: bool) -> String {
-    let mut text =
-        if renames_synced_file { RENAME_OF_SYNCED_FILE } else { OTHER_CHANGE }.to_owned();
+pub(super) fn change(kind: Kind, bound: &[(&str, &str)]) -> String {
+    let mut text = (kind as u8).to_string();
     for name in bound.iter().flat_map(|(name, stored)| [name, stored]) {
         assert!(!name.contains([FIELD, END]), "the file name {name:?} has a control character");
         text.push(FIELD);
@@ -62,6 +84,12 @@ impl<'a> Directory<'a> {
             text.push(END);
         }
         text.into_bytes()
+    }
+
+    /// Describes the changes that another directory lacks, each as a file and a noun: `a` and `rename`.
+    pub(super) fn lost_in(&self, kept: &Directory<'_>) -> Vec<(&'a str, &'static str)> {
+        let lost = self.changes.iter().filter(|change| !kept.changes.contains(change));
+        lost.filter_map(|it| Some((bindings(it).last()?.0, Kind::of(it)?.word()))).collect()
     }
 
     pub(super) fn push(&mut self, change: &'a str) {
@@ -96,17 +124,28 @@ impl<'a> Directory<'a> {
         names.find(|name| !is_stored(name) && !is_bound(name)).expect("the numbers do not end")
     }
 
+    /// Whether the last change of a name has taken its file away.
+    pub(super) fn is_removed(&self, name: &str) -> bool {
+        let last = self.changes.iter().rfind(|it| bindings(it).any(|(own, _)| own == name));
+        last.is_some_and(|it| {
+            Kind::of(it) != Some(Kind::Truncation)
+                && bindings(it).last().is_some_and(|(own, _)| own == name)
+        })
+    }
+
     /// Moves the changes that a sync of this file covers before the other unsynced ones, and counts them as synced.
-    /// These are the changes of its name, those that they depend on, and earlier renames of synced files. Without a
-    /// name, it covers all. Returns whether it covers any.
+    /// These are the changes of its name, those that they depend on, and the renames of synced files before a new
+    /// name. Without a name, it covers all. Returns whether it covers any.
     pub(super) fn sync(&mut self, name: Option<&'a str>) -> bool {
         let mut names = BTreeSet::from_iter(name);
         let (mut covered, mut others) = (Vec::new(), Vec::new());
+        let mut saves_name = false;
         for change in self.changes.split_off(self.synced).into_iter().rev() {
             let is_covered = name.is_none()
                 || bindings(change).any(|(name, _)| names.contains(name))
-                || (!covered.is_empty() && change.starts_with(RENAME_OF_SYNCED_FILE));
+                || (saves_name && Kind::of(change) == Some(Kind::RenameOfSyncedFile));
             if is_covered {
+                saves_name |= Kind::of(change) != Some(Kind::Truncation);
                 names.extend(bindings(change).map(|(name, _)| name));
                 covered.push(change);
             } else {

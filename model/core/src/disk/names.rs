@@ -1,7 +1,7 @@
 //! The operations of a [`Disk`] that change its [directory](super::directory): truncate, rename and delete.
 
 use super::Disk;
-use super::directory::{DIRECTORY, Directory, change};
+use super::directory::{DIRECTORY, Directory, Kind, change};
 use super::stored_files::Content;
 use crate::node::{Effect, Node};
 
@@ -24,7 +24,7 @@ impl<N: Node> Disk<'_, N> {
         if !bytes.is_empty() {
             self.io.disk().append_durable(&copy, &bytes);
         }
-        self.change_directory(&change(&[(log, &copy)], false));
+        self.change_directory(&change(Kind::Truncation, &[(log, &copy)]));
     }
 
     /// Gives a file another name, and replaces the file that had it, in one atomic step. Does nothing if `from` does
@@ -45,7 +45,8 @@ impl<N: Node> Disk<'_, N> {
                 .iter()
                 .any(|it| matches!(it, Effect::Sync { file: own, .. } if *own == file));
         let bound = [(to, files.stored_name(file)), (from, &files.unused_name())];
-        let rename = change(&bound, is_synced);
+        let kind = if is_synced { Kind::RenameOfSyncedFile } else { Kind::Rename };
+        let rename = change(kind, &bound);
         self.change_directory(&rename);
     }
 
@@ -54,7 +55,7 @@ impl<N: Node> Disk<'_, N> {
     #[doc(alias("remove", "unlink"))]
     pub fn delete(self, file: &str) {
         if self.io.disk().get(file).is_some() {
-            let deletion = change(&[(file, &self.io.stored_files.unused_name())], false);
+            let deletion = change(Kind::Deletion, &[(file, &self.io.stored_files.unused_name())]);
             self.change_directory(&deletion);
         }
     }
@@ -74,7 +75,10 @@ impl<N: Node> Disk<'_, N> {
     /// Syncs the changes that a sync of this file covers, or all changes.
     pub(super) fn sync_names(self, name: Option<&str>) {
         let mut directory: Directory<'_> = self.io.stored_files.directory();
-        if !directory.sync(name) {
+        // A program could not open such a file to sync it.
+        let is_gone =
+            |name| directory.is_removed(name) && self.io.stored_files.find(name).is_none();
+        if name.is_some_and(is_gone) || !directory.sync(name) {
             return;
         }
         // A power loss may keep any number of the other changes, so each gets a value again.

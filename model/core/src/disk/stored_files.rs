@@ -106,6 +106,10 @@ impl File {
     fn kept_len(&self, kept: KeptData) -> usize {
         let unsynced = self.written.saturating_sub(self.synced);
         match (kept, &self.content) {
+            // A single change of a name must sometimes outlive the data that was written with it.
+            (KeptData::Percent(percent), _) if self.name == DIRECTORY => {
+                self.synced + unsynced - percentage(unsynced, 100 - percent.min(100))
+            }
             (KeptData::Percent(percent), _) => self.synced + percentage(unsynced, percent),
             (KeptData::Pages(_), _) if self.name == DIRECTORY => self.written,
             // A cell counts as one page.
@@ -394,10 +398,15 @@ impl StoredFiles {
                     (Some(name), Content::Cell(_)) => {
                         Some(format!("`{name}`: the power loss undid its last write"))
                     }
-                    (None, _) => (file.name == DIRECTORY).then(|| {
-                        "the power loss undid a rename, a deletion or a truncation".to_owned()
-                    }),
+                    (None, _) => None,
                 });
+                if file.name == DIRECTORY {
+                    let [all, left] = [file.len(), len]
+                        .map(|len| file.value_at(len).map(Directory::parse).unwrap_or_default());
+                    let describe =
+                        |(name, change)| format!("`{name}`: the power loss undid its {change}");
+                    changed.lost.extend(all.lost_in(&left).into_iter().map(describe));
+                }
             }
             if !added.is_empty() && matches!(file.snapshot, FileSnapshot::Log(old) if old > len) {
                 file.keep_snapshot();
