@@ -79,8 +79,8 @@ impl Account {
             (Topic::Command, Entry { skipped: 1.., .. }) => {
                 format!("the test {name} never ran, since another command was killed")
             }
-            // Only the clients of programs have errors.
-            (Topic::Operation, Entry { tried, skipped, incomplete: 0, note: Some(_), .. })
+            // A refusal counts as skipped, since a node may not implement an operation.
+            (Topic::Operation, Entry { tried, skipped, incomplete: 0, .. })
                 if tried.saturating_sub(*skipped) >= FAILED_OPERATIONS_MAX =>
             {
                 let text =
