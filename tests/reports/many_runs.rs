@@ -177,7 +177,7 @@ fn equal_failures_are_one_group_and_are_compared_with_an_earlier_report() {
 #[test]
 fn a_failure_is_not_gone_after_a_search_without_its_faults() {
     let temp = TempFolder::new("report-untried");
-    let check = "check mutant:PM10 --no-save --seed 1";
+    let check = "check mutant:PM09 --no-save --seed 1";
     assert_eq!(run(&temp, &format!("{check} --shrink-seconds 1 --store @/first")).0, 1);
     run(&temp, "report @/first --json @/first.json");
     assert_eq!(run(&temp, &format!("{check} --faults 0 --cases 3 --store @/second")).0, 0);

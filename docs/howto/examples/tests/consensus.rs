@@ -147,6 +147,7 @@ impl Server {
             self.raft.advance_append_async(ready);
             committed.iter().for_each(|entry| self.apply(entry, io));
             self.raft.on_persist_ready(number);
+            self.raft.advance_apply();
         }
         // The library draws this from a global generator, which would make runs differ.
         let draw = io.draw(self.raft.raft.term) as usize % ELECTION_TICKS;
@@ -183,7 +184,6 @@ impl Server {
                 self.raft.raft.become_follower(self.role().term, raft::INVALID_ID);
             }
         }
-        self.raft.advance_apply_to(entry.index);
         // A new member accepts only a snapshot that lists it.
         if changes_members || entry.index.is_multiple_of(SNAPSHOT_EVERY) {
             let config = Some(config_of(&self.raft.raft.prs().conf().to_conf_state().voters));

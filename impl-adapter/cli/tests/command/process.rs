@@ -214,6 +214,7 @@ mod unix {
             .current_dir(tree)
             .env("PATH", format!("{own}:{path}"))
             .env("GIT_CONFIG_GLOBAL", "/dev/null")
+            .env_remove("CARGO_TARGET_DIR")
             .env_remove("GIT_DIR")
             .env_remove("GIT_WORK_TREE")
             .output();

@@ -315,9 +315,11 @@ impl<S: Spec> RefusalExplainer<'_, S> {
             (
                 Clause::OneEntryAtAnIndex,
                 Fact::Applied { index, .. } | Fact::Committed { index },
-            ) => {
-                format!("two entries at index {index}")
-            }
+            ) => match refusal.contradiction {
+                // A commit covers the earlier entries, too.
+                Contradiction::Committed { index, .. } => format!("two entries at index {index}"),
+                _ => format!("two entries at index {index}"),
+            },
             (Clause::ExecutedOnce, _) => format!("executed twice: {about}"),
             (Clause::NoAcknowledgedWriteIsLost, Fact::Acked { request, .. }) => {
                 format!("lost acknowledged write: {}", self.request(request))

@@ -19,11 +19,13 @@ impl<T: Serialize + DeserializeOwned> Json<T> {
     /// Wraps a value as a replay will read it. For example, JSON turns `Some(None)` into `None`.
     ///
     /// # Panics
-    /// JSON cannot express the value, such as a map whose keys are tuples.
+    /// JSON cannot express the value, such as a NaN or a map whose keys are tuples.
     #[must_use]
     pub fn new(value: T) -> Json<T> {
         let json = serde_json::to_value(value).and_then(|json| Json::of_json(&json));
-        json.unwrap_or_else(|error| panic!("an operation has no JSON form: {error}"))
+        json.unwrap_or_else(|error| {
+            panic!("a value of `{}` has no JSON form: {error}", std::any::type_name::<T>())
+        })
     }
 
     fn of_json(json: &Value) -> serde_json::Result<Json<T>> {

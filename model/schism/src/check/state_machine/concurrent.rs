@@ -15,6 +15,8 @@ use std::marker::PhantomData;
 const TRIES_MAX: u64 = 32;
 /// A transition that is drawn alone follows fewer than this number of others.
 const PREFIX_MAX: u64 = 4;
+/// One in this number of transitions repeats an earlier one that the node must now reject.
+const REPEAT_ONE_IN: u64 = 8;
 
 /// Says what the transitions of a reference state machine return, so that [`Concurrent`] can check responses.
 ///
@@ -45,9 +47,9 @@ pub trait Responses:
 
 /// The [`Spec`] whose clients send the transitions of `M` concurrently.
 ///
-/// Schism generates the transitions of a case as one valid sequence. But a fault can lose one, and concurrent ones can
-/// take effect in any order, so a node may get a transition whose precondition is false. The node must then change
-/// nothing, and respond with [`Reply::Rejected`]. That is checked like any other response.
+/// Schism generates the transitions of a case as one valid sequence, with a few repetitions. A fault can lose one, and
+/// concurrent ones can take effect in any order. So a node may get a transition whose precondition is false. It must
+/// then change nothing, and respond with [`Reply::Rejected`]. That is checked like any other response.
 #[derive(Debug)]
 pub struct Concurrent<M>(PhantomData<fn() -> M>);
 
@@ -93,14 +95,18 @@ impl<M: Responses> Concurrent<M> {
         (0..TRIES_MAX).map(draw).find(|op| M::preconditions(state, op)).unwrap_or_else(|| draw(0))
     }
 
-    /// Draws the operations of a case again, each for the state that those before it leave.
+    /// Draws the operations of a case again, each for the state that those before it leave. Some instead repeat an
+    /// earlier one whose precondition has become false, as a client's retry would.
     fn make_sequence(operations: &mut [Operation<M>]) {
         let mut state = Self::init();
-        for op in operations {
-            if let Some(seed) = op.seed() {
-                *op = Self::draw(&state.0, seed);
+        for index in 0..operations.len() {
+            if let Some(seed) = operations[index].seed() {
+                let is_due = seed.draws().chance(1, REPEAT_ONE_IN);
+                let mut earlier = operations[..index].iter().rev().filter(|_| is_due);
+                let invalid = earlier.find(|op| !M::preconditions(&state.0, op)).cloned();
+                operations[index] = invalid.unwrap_or_else(|| Self::draw(&state.0, seed));
             }
-            Self::apply(&mut state, op);
+            Self::apply(&mut state, &operations[index]);
         }
     }
 }

@@ -148,11 +148,11 @@ fn the_quiesce_phase_shows_the_last_view_of_each_node() {
     let at = follow_moves(&model, &after(&["n1 -> n2  (1, 7)", "crash n3", "quiesce"]));
     let text = format!("{at:?}");
     let (_, nodes) = text.split_once("NODES AFTER THE QUIESCE PHASE\n").expect("they are shown");
-    let shown: Vec<&str> = nodes.lines().take(9).map(str::trim).collect();
+    let shown: Vec<&str> = nodes.lines().take(12).map(str::trim).collect();
     // All held messages are delivered, and so are the writes of the quiesce phase.
     let view = "shows      ([(1, 7), (0, 900000), (1, 900001)], 0)";
-    assert_eq!([shown[1], shown[4], shown[7]], [view; 3], "{text}");
-    assert_eq!([shown[2], shown[5]], ["gauges     values 3"; 2], "{text}");
+    assert_eq!([shown[1], shown[5], shown[9]], [view; 3], "{text}");
+    assert_eq!([shown[2], shown[6]], ["gauges     values 3"; 2], "{text}");
     let diagram = model.0.draw_path(&at.0.path);
     assert!(diagram.contains("put k1 900001  [values 3]"), "{diagram}");
     let mut actions = Vec::new();
