@@ -124,8 +124,8 @@ fn without_colours_if_secret(line: &str) -> String {
     if printed_secrets(&plain).is_empty() { line.to_owned() } else { plain }
 }
 
-/// A secret as it is, in a JSON string, and in a URL.
-fn spellings(secret: &str) -> [String; 3] {
+/// A secret as it is, in a JSON string, in a URL, and between the single quotes of a shell.
+fn spellings(secret: &str) -> [String; 4] {
     let mut encoded = String::new();
     for byte in secret.bytes() {
         if byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte) {
@@ -135,7 +135,8 @@ fn spellings(secret: &str) -> [String; 3] {
             let _ = write!(encoded, "%{byte:02X}");
         }
     }
-    [secret.to_owned(), secret.replace('\\', "\\\\").replace('"', "\\\""), encoded]
+    let in_shell = secret.replace('\'', "'\\''");
+    [secret.to_owned(), secret.replace('\\', "\\\\").replace('"', "\\\""), encoded, in_shell]
 }
 
 /// The places of a secret in a text, and those of its start if an ellipsis has replaced the rest.

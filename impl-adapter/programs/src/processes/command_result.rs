@@ -7,8 +7,13 @@ use std::io::{Error, ErrorKind, Result};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// A command without its variables, which may hold passwords.
+/// A command as a shell would read it.
 pub(super) fn describe_command(words: &[String]) -> String {
+    schism::quote::shell_words(without_variables(words))
+}
+
+/// The words of a command without its variables, which may hold passwords.
+pub(super) fn without_variables(words: &[String]) -> &[String] {
     let mut rest = words;
     while let [first, others @ ..] = rest
         && (first == "env" || is_assignment(first))
@@ -16,7 +21,7 @@ pub(super) fn describe_command(words: &[String]) -> String {
     {
         rest = others;
     }
-    rest.join(" ")
+    rest
 }
 
 /// The error of a command whose simulated machine went down.

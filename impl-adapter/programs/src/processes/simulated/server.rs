@@ -7,7 +7,7 @@ use super::{GRACE_PERIOD, Simulated};
 use crate::output::abnormal_ends::AbnormalEnds;
 use crate::output::{keep_line, mark_start, with_abort_message};
 use crate::processes::assertions::Assertions;
-use crate::processes::command_result::describe_command;
+use crate::processes::command_result::without_variables;
 use crate::processes::exit::RECOVERY_TIME;
 use crate::processes::operator_protocol::{Place, Printed, Request, Status};
 use crate::processes::system::{FactPatterns, MatchedPatterns, NodeSpec, RoleContainer};
@@ -67,10 +67,10 @@ impl fmt::Debug for Message {
         match self {
             Message::Link(message) => message.fmt(f),
             Message::Request(Request::Run { words, .. }, _) => {
-                write!(f, "run {}", describe_command(words))
+                write!(f, "run {}", without_variables(words).join(" "))
             }
             Message::Request(Request::Launch { program, .. }, _) => {
-                write!(f, "start {}", describe_command(program))
+                write!(f, "start {}", without_variables(program).join(" "))
             }
             Message::Request(request, _) => request.fmt(f),
             Message::Volume(change) => change.fmt(f),
