@@ -171,6 +171,8 @@ impl LostWrite {
         let obstacles = obstacles.into_iter().map(|(obstacle, nodes)| {
             let what = match obstacle {
                 Obstacle::CutOff => "were cut off",
+                Obstacle::Down if nodes.len() == 1 => "were sent while it was down",
+                Obstacle::Down => "were sent while they were down",
                 Obstacle::Lost => "were lost",
                 Obstacle::Late => "had not arrived yet",
             };

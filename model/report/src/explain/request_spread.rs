@@ -14,6 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) enum Obstacle {
     /// They were cut off from the node.
     CutOff,
+    /// The node was down when they were sent.
+    Down,
     /// They were lost.
     Lost,
     /// At least one is still on its way.
@@ -79,6 +81,7 @@ impl RequestSpread {
                     let obstacle = match lost {
                         _ if deliveries.contains(&(record.at.order, *to)) => Obstacle::Late,
                         Some("cut off") => Obstacle::CutOff,
+                        None if down.contains(to) => Obstacle::Down,
                         // It was still on its way when the run ended.
                         None if !may_be_lost(record.at.order, *to) => Obstacle::Late,
                         _ => Obstacle::Lost,
