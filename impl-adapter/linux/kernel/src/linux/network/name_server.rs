@@ -175,7 +175,9 @@ impl Kernel {
         let Question { name, kind, .. } = question;
         if *kind == NAME_OF_ADDRESS {
             let node = question.address().and_then(|it| node_at(self.internal_address(it)));
-            let known = self.boot.names.iter().find(|(_, known)| Some(*known) == node);
+            let names = self.boot.names.iter().filter(|(_, known)| Some(*known) == node);
+            // A node of a role is also known by its number, but that is not its host name.
+            let known = names.min_by_key(|(name, number)| *name == format!("n{number}"));
             let labels = known.ok_or(Failure::NoSuchName)?.0.split('.').chain([""]);
             let name = labels.flat_map(|it| [&[it.len() as u8], it.as_bytes()].concat());
             return Ok(vec![name.collect()]);
