@@ -27,4 +27,6 @@ pub struct PublishedPort {
     pub node: u8,
     /// The port in the container.
     pub target: u16,
+    /// Whether it is only for UDP. The others serve UDP too, unless such a port has their number.
+    pub is_udp: bool,
 }

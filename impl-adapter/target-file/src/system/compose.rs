@@ -19,6 +19,7 @@ use project::{HealthCheck, Others, Project, Scalar};
 use reader::{is_json, read_project};
 use serde_json::Value;
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use toml::Table;
 
@@ -176,11 +177,14 @@ impl Service<'_> {
         self.set_list("volumes", volumes);
         self.set_list("tmpfs", tmpfs);
         self.set("restart", self.restart_policy());
+        let replicas = keys.deploy.replicas.or(keys.scale);
         if self.is_job() {
+            self.left_out.extend(
+                (replicas > Some(1)).then(|| format!("the replicas of the job {}", self.name)),
+            );
             return self.set("once", Some(true));
         }
         keys.healthcheck.iter().for_each(|check| self.translate_health(check));
-        let replicas = keys.deploy.replicas.or(keys.scale);
         if !self.role.contains_key("network-of") {
             self.set("nodes", replicas);
             self.set("port", self.only_port());
@@ -205,6 +209,9 @@ impl Service<'_> {
             |(name, value): (String, Option<Scalar>)| Some((name, escape(&value?.0).into()));
         let variables: Table = keys.environment.clone().into_iter().filter_map(variable).collect();
         self.set("env", Some(variables));
+        // See `ReplaceOrAppendEnvValues` in Moby.
+        let unset = keys.environment.iter().filter(|(_, value)| value.is_none());
+        self.set_list("unset-env", unset.map(|(name, _)| name.clone()).collect());
         let text = |value: &Option<Scalar>| value.clone().map(|text| text.0);
         self.set("image-user", text(&keys.user));
         self.set("workdir", text(&keys.working_dir));
@@ -246,31 +253,49 @@ impl Service<'_> {
         if self.is_job() && !std::mem::take(&mut addresses).is_empty() {
             self.leave_out("networks.ipv4_address");
         }
-        // An engine takes any port of a range.
-        let published = keys.ports.iter().filter_map(|port| {
-            let first = port.published.as_ref()?.0.split('-').next().filter(|it| !it.is_empty())?;
-            Some(format!("{first}:{}", port.target.0))
-        });
-        self.set_list("publish", published.collect());
+        self.translate_ports();
         self.set_list("networks", networks);
         self.set_list("addresses", addresses);
         self.set_list("aliases", self.aliases());
+    }
+
+    fn translate_ports(&mut self) {
+        let (keys, mut published) = (self.keys, Vec::new());
+        for port in &keys.ports {
+            self.sort_keys(&port.others, "ports.", "app_protocol mode name", "");
+            let is_usual = |address: &String| {
+                address.parse().is_ok_and(|it: IpAddr| it.is_loopback() || it.is_unspecified())
+            };
+            if !port.host_ip.iter().filter(|it| !it.is_empty()).all(is_usual) {
+                self.leave_out("ports.host_ip");
+            }
+            let suffix = if port.protocol.as_deref() == Some("udp") { "/udp" } else { "" };
+            let ports = port.published.iter().filter(|ports| !ports.0.is_empty());
+            published.extend(ports.map(|ports| format!("{}:{}{suffix}", ports.0, port.target.0)));
+        }
+        self.set_list("publish", published);
     }
 
     /// `depends-on` decides when the role starts. `after` gives the numbers of the nodes, the machine of a job, and the
     /// order of starts on older kernels, which could not wait for the mere start of a role with a health check.
     fn translate_dependencies(&mut self) {
         let (mut after, mut conditions) = (Vec::new(), Table::new());
-        for (name, dependency) in &self.keys.depends_on {
-            let Some(other) = self.project.services.get(name).filter(|it| it.has_containers())
-            else {
+        let (keys, project) = (self.keys, self.project);
+        for (name, dependency) in &keys.depends_on {
+            let Some(other) = project.services.get(name).filter(|it| it.has_containers()) else {
                 continue;
             };
+            let is_optional = dependency.required == Some(false);
             let condition = match &*dependency.condition {
                 "service_healthy" => "healthy",
+                "service_completed_successfully" if is_optional => "ended",
                 "service_completed_successfully" => "completed",
                 _ => "started",
             };
+            // Every container must become healthy during the setup.
+            if is_optional && condition == "healthy" {
+                self.leave_out(&format!("depends_on.{name}.required"));
+            }
             let has_check = other.healthcheck.as_ref().is_some_and(|check| !check.test.is_empty());
             after.extend(
                 (dependency.condition != "service_started" || !has_check).then(|| role_name(name)),

@@ -160,7 +160,12 @@ impl RoleContainer {
             vec![("PATH".to_owned(), STANDARD_PATH.to_owned()), ("HOME".to_owned(), home)];
         let variables =
             settings.env.iter().flatten().filter_map(|variable| variable.split_once('='));
-        environment.extend(variables.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        let unset = words("unset-env", &own.unset_env)?;
+        environment.extend(
+            variables
+                .filter(|(name, _)| !unset.iter().any(|it| it == name))
+                .map(|(name, value)| (name.to_owned(), value.to_owned())),
+        );
         let signal = chosen(&own.stop_signal, &settings.stop_signal, "TERM");
         let unknown =
             || invalid("stop-signal", format!("expected one such as SIGINT, found `{signal}`"));

@@ -79,6 +79,15 @@ impl Topology {
     pub fn is_attached(&self, role: &str) -> bool {
         self.roles.iter().any(|it| it.name == role && it.spec.is_attached())
     }
+
+    /// Whether the setup goes on after a job has failed, because the roles that wait for it need only its end.
+    pub fn is_optional(&self, job: &str) -> bool {
+        let conditions =
+            || self.roles.iter().filter_map(|it| it.spec.source.keys.depends_on.get(job));
+        conditions().any(|it| it == "ended")
+            && conditions().all(|it| it == "ended" || it == "started")
+    }
+
     /// The indices of the roles for which a role waits.
     pub fn conditions_of(&self, role: &Role) -> BTreeMap<usize, Condition> {
         let keys = &role.spec.source.keys;
@@ -99,7 +108,10 @@ impl Topology {
             for (name, condition) in &role.spec.source.keys.depends_on {
                 let text = match self.roles.iter().find(|other| other.name == *name) {
                     None => format!("there is no role `{name}`{}", did_you_mean(name, &names)),
-                    Some(other) if condition == "completed" && !other.spec.source.keys.once => {
+                    Some(other)
+                        if matches!(&**condition, "completed" | "ended")
+                            && !other.spec.source.keys.once =>
+                    {
                         format!("`{name}` can complete only if it runs `once`")
                     }
                     Some(_) => continue,

@@ -314,8 +314,8 @@ keys! { ROLE_KEYS, RoleKeys {
     /// The roles that must be ready before this one first starts.
     after: String = Names, Role, OnlyInRoles, ForJobs;
     /// Startup conditions [as in Compose](containers.md#dependencies), such as `{ db = "healthy" }`. A condition is
-    /// `started`, `healthy` or `completed`, and takes precedence over `after`.
-    depends_on: BTreeMap<String, String> = Entries(Choice(vec!["started", "healthy", "completed"]).into()),
+    /// `started`, `healthy`, `completed` or `ended`, and takes precedence over `after`.
+    depends_on: BTreeMap<String, String> = Entries(Choice(vec!["started", "healthy", "completed", "ended"]).into()),
         Role, OnlyInRoles, ForJobs;
     /// The role whose [network stack and faults](containers.md#shared-network-stacks) this container shares.
     network_of: Option<String> = Names, Role, Needs("image"), OnlyInRoles, ForJobs;
@@ -419,6 +419,8 @@ keys! { CONTAINER_KEYS, ContainerKeys {
     init: bool = Flag, Role, Needs("image"), ForJobs;
     /// `true` keeps the container's standard input open.
     stdin_open: bool = Flag, Role, Needs("image"), ForJobs;
+    /// Environment variables of the image that the container does not get.
+    unset_env: Option<String> = Words, Role, Needs("image"), ForJobs;
     /// The container's host name.
     hostname: Option<String> = Text, Role, Needs("image"), ForJobs;
     /// Fixed IPv4 addresses. Write `172.20.0.5@back` to assign one only in the network `back`.

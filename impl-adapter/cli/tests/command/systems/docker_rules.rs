@@ -169,6 +169,26 @@ print('found', gethostbyname('db'), ask('old', 80), ask('outer', 8080))";
     run(&target, &services, steps, 0, "found 10.5.0.2 10.5.0.3 10.5.0.3");
 }
 
+/// "ports", "environment" and `required` of "depends_on" in the specification.
+#[test]
+#[ignore = "needs /usr/bin/python3"]
+fn ranges_of_ports_optional_jobs_and_variables_without_a_value_are_honoured() {
+    let test = "exec /usr/bin/python3 -Sc \"import socket
+for port in 8080, 8081: assert socket.create_connection(('localhost', port)).recv(9)\"";
+    let target = project("tests = 'tests'", &[("tests/eventually_answers", test)]);
+    let seed = json!({ "condition": "service_completed_successfully", "required": false });
+    let web = json!({
+        "scale": 2, "ports": [{ "target": 80, "published": "8080-8081" }],
+        "environment": { "FROM": null }, "depends_on": { "seed": seed },
+    });
+    let services = json!({
+        "agent": python("", json!({ "ports": [{ "target": 53, "published": "8080", "protocol": "udp" }] })),
+        "seed": shell("exit 1", json!({})),
+        "web": python(&format!("import os; assert 'FROM' not in os.environ\n{SERVE}"), web),
+    });
+    run(&target, &services, "nodes 3 quiet", 0, "passed");
+}
+
 /// "network_mode" in the specification.
 #[test]
 #[ignore = "needs /usr/bin/python3"]

@@ -71,9 +71,12 @@ impl Kernel {
     }
 
     /// The container behind a published port. A program that has the port on this machine comes first.
-    fn forward(&self, peer: SocketAddr) -> Option<SocketAddr> {
+    fn forward(&self, peer: SocketAddr, is_udp: bool) -> Option<SocketAddr> {
         let addresses = &self.boot.addresses;
-        let published = addresses.published.iter().find(|it| it.port == peer.port())?;
+        let find = |is_udp| {
+            addresses.published.iter().find(|it| it.port == peer.port() && it.is_udp == is_udp)
+        };
+        let published = find(is_udp).or_else(|| find(false))?;
         let is_local = addresses.is_host
             && peer.ip() == loopback(peer.is_ipv6())
             && self.find_socket(|socket| socket.receives_at(peer)).is_none();
@@ -108,12 +111,17 @@ impl Kernel {
     }
 
     /// Parses a destination. The wildcard address means this machine.
-    pub(super) fn decode_peer(&self, family: i32, bytes: &[u8]) -> CallResult<SocketAddr> {
+    pub(super) fn decode_peer(
+        &self,
+        family: i32,
+        bytes: &[u8],
+        is_udp: bool,
+    ) -> CallResult<SocketAddr> {
         let mut peer = self.decode(family, bytes)?;
         if peer.ip().is_unspecified() {
             peer.set_ip(loopback(peer.is_ipv6()));
         }
-        Ok(self.forward(peer).unwrap_or_else(|| self.route(peer)))
+        Ok(self.forward(peer, is_udp).unwrap_or_else(|| self.route(peer)))
     }
 
     /// Writes as much of an address as fits, unless `place` is null. `length` holds the capacity.

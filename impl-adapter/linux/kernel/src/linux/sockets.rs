@@ -267,10 +267,11 @@ impl Kernel {
             (id, AF_NETLINK) => self.connect_netlink(id, &address),
             (id, _) if address.starts_with(&[libc::AF_UNSPEC as u8, 0]) => self.disconnect(id),
             (id, family) => {
-                if self.descriptors.socket(id)?.is_stream() {
+                let is_stream = self.descriptors.socket(id)?.is_stream();
+                if is_stream {
                     self.check_family(family, &address)?;
                 }
-                self.connect(id, self.decode_peer(family, &address)?)
+                self.connect(id, self.decode_peer(family, &address, !is_stream)?)
             }
         }
     }

@@ -106,6 +106,9 @@ where
                 self.state.fail(&EXIT, vec![*host], hosted.last_exit.clone()).headline =
                     format!("{name} ends by itself");
             }
+            None if has_failed && self.system.is_optional(name) => {
+                self.state.record_event(Some(*host), EventKind::Note(hosted.last_exit.clone()));
+            }
             None if has_failed => return Err(Error::other(hosted.last_exit.clone())),
             None => {}
         }

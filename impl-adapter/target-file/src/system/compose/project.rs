@@ -105,6 +105,9 @@ pub(super) struct Port {
     pub target: Scalar,
     pub published: Option<Scalar>,
     pub protocol: Option<String>,
+    pub host_ip: Option<String>,
+    #[serde(flatten)]
+    pub others: Others,
 }
 
 #[derive(Clone, Default, Deserialize)]
@@ -152,6 +155,7 @@ pub(super) struct HealthCheck {
 pub(super) struct Dependency {
     #[serde(default)]
     pub condition: String,
+    pub required: Option<bool>,
 }
 
 #[derive(Default, Deserialize)]

@@ -37,6 +37,7 @@ fn services_become_roles() {
         [roles.my-db]
         image = "postgres:17"
         env = { A = "{brace}id}" }
+        unset-env = ["UNSET"]
         image-user = "70:71"
         health = "/bin/sh -c 'pg_isready || exit 1'"
         health-timing = {}
@@ -82,6 +83,29 @@ fn options_of_mounts_and_health_checks_are_kept_or_named() {
     assert_eq!(keys["roles"]["db"]["tmpfs"], vec!["/t:ro"].into());
     assert_eq!(keys["start-timeout"].as_str(), Some("210000ms"));
     assert_eq!(left_out, ["the options of `tmpfs` of db"]);
+}
+
+#[test]
+fn options_of_ports_and_dependencies_are_kept_or_named() {
+    let ports = json!([
+        { "target": 53, "published": "53", "protocol": "udp", "host_ip": "10.1.1.1" },
+        { "target": 80, "published": "8080-8081", "mode": "ingress", "host_ip": "127.0.0.1" },
+    ]);
+    let optional = |condition| json!({ "condition": condition, "required": false });
+    let waits = json!({ "seed": optional("service_completed_successfully"), "db": optional("service_healthy") });
+    let services = json!({
+        "db": { "image": "a" }, "seed": { "image": "a", "scale": 2 },
+        "web": { "image": "a", "ports": ports, "depends_on": waits },
+    });
+    let Translation { keys, left_out, .. } = read_services(&services).expect("it is valid");
+    assert_eq!(keys["roles"]["web"]["publish"], vec!["53:53/udp", "8080-8081:80"].into());
+    assert_eq!(keys["roles"]["web"]["depends-on"]["seed"].as_str(), Some("ended"));
+    let expected = [
+        "the replicas of the job seed",
+        "`ports.host_ip` of web",
+        "`depends_on.db.required` of web",
+    ];
+    assert_eq!(left_out, expected);
 }
 
 #[test]

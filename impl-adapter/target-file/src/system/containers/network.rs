@@ -8,6 +8,7 @@ use schism::NodeId;
 use schism::kernel_version::{KernelBehaviour, KernelVersion};
 use schism_linux_kernel::{Addresses, GATEWAY, PublishedPort, node_at};
 use std::net::{IpAddr, Ipv4Addr};
+use std::ops::RangeInclusive;
 
 /// A value that is written as `VALUE@NETWORK` if it counts in only one network.
 #[derive(Clone, Debug)]
@@ -21,8 +22,26 @@ pub(super) struct Endpoint {
     /// Further names of its nodes. `{id}` is the number of a node in its role.
     aliases: Vec<Scoped<String>>,
     addresses: Vec<Scoped<Ipv4Addr>>,
-    /// Each port of the host, with that of the container.
-    published: Vec<(u16, u16)>,
+    published: Vec<Publication>,
+}
+
+/// A word of the key `publish`, such as `8080:80` or `8125-8126:8125/udp`.
+#[derive(Clone, Debug)]
+struct Publication {
+    /// The ports of the host. Each node of the role takes the next one.
+    ports: RangeInclusive<u16>,
+    target: u16,
+    is_udp: bool,
+}
+
+impl Publication {
+    fn parse(word: &str) -> Option<Publication> {
+        let (word, is_udp) = word.strip_suffix("/udp").map_or((word, false), |rest| (rest, true));
+        let (ports, target) = word.split_once(':')?;
+        let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
+        let (ports, target) = (first.parse().ok()?..=last.parse().ok()?, target.parse().ok()?);
+        Some(Publication { ports, target, is_udp }).filter(|it| !it.ports.is_empty())
+    }
 }
 
 /// Parses each word of a key. `example` shows their form.
@@ -67,10 +86,8 @@ impl Endpoint {
                 || node_at(address.into()).is_some();
             (!is_taken).then_some(Scoped(address, network))
         })?;
-        let published = parse_words(("publish", "two ports: `8080:80`"), &keys.publish, |word| {
-            let (port, target) = word.split_once(':')?;
-            port.parse().ok().zip(target.parse().ok())
-        })?;
+        let example = ("publish", "two ports: `8080:80`");
+        let published = parse_words(example, &keys.publish, Publication::parse)?;
         Ok(Endpoint { networks, aliases, addresses, published })
     }
 }
@@ -136,8 +153,11 @@ impl Topology {
         for role in &self.roles {
             let Some(own) = role.spec.container().map(|it| &it.endpoint) else { continue };
             let node = role.host.0 as u8;
-            let ports = own.published.iter();
-            all.published.extend(ports.map(|&(port, target)| PublishedPort { port, node, target }));
+            for &Publication { ref ports, target, is_udp } in &own.published {
+                let nodes = node..=role.nodes().last().map_or(node, |last| last.0 as u8);
+                let publish = |(port, node)| PublishedPort { port, node, target, is_udp };
+                all.published.extend(ports.clone().zip(nodes).map(publish));
+            }
             let seen = own.addresses.iter().filter(|address| self.is_in_scope(viewer, address));
             all.fixed.extend(seen.map(|address| (address.0, node)));
         }

@@ -192,7 +192,7 @@ impl Kernel {
         let socket = self.descriptors.socket(id)?;
         let to = match (message.peer, socket.family) {
             (None, _) => socket.peer().ok_or(EDESTADDRREQ)?,
-            (Some(peer), family) => self.decode_peer(family, peer)?,
+            (Some(peer), family) => self.decode_peer(family, peer, true)?,
         };
         let length @ ..=SIZE_MAX = message.data.len() else { return fail(EMSGSIZE) };
         let mut departure = Departure::new(self.descriptors.socket(id)?, to.ip());
