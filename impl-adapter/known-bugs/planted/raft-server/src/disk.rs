@@ -5,7 +5,7 @@
 
 use crate::bugs::Bug;
 use crate::codec::{seal, unseal, Reader, Writer};
-use crate::durable_log::{Entry, Log};
+use crate::log::{Entry, Log};
 use crate::raft::Event;
 use crate::store::Snapshot;
 use std::fs::{self, File, OpenOptions};

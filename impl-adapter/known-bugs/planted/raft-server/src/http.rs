@@ -3,7 +3,7 @@
 //! Any node takes `PUT /KEY` and `GET /KEY`. `GET /-/leads` succeeds at the leader, and `GET
 //! /-/digest` hashes the data.
 
-use crate::durable_log::Put;
+use crate::log::Put;
 use crate::raft::Event;
 use crate::store::Store;
 use std::io::{self, BufRead, BufReader, Read, Write};

@@ -1,7 +1,7 @@
 //! The messages between nodes, and their encoding.
 
 use crate::codec::{Reader, Writer};
-use crate::durable_log::{Entry, Put};
+use crate::log::{Entry, Put};
 use crate::store::Snapshot;
 
 pub struct Message {

@@ -3,7 +3,7 @@
 
 use crate::bugs::Bug;
 use crate::disk::{self, Ballot, Job, Recovered};
-use crate::durable_log::{Entry, Log, Put};
+use crate::log::{Entry, Log, Put};
 use crate::message::{Body, Message};
 use crate::net::Peers;
 use crate::reads::{Asker, Confirmer};

@@ -4,7 +4,7 @@
 use crate::bugs::Bug;
 use crate::codec::{checksum, Reader, Writer};
 use crate::disk::save_snapshot;
-use crate::durable_log::Entry;
+use crate::log::Entry;
 use crate::raft::Event;
 use std::collections::BTreeMap;
 use std::path::PathBuf;

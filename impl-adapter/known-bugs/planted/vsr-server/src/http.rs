@@ -2,7 +2,7 @@
 //! connection. After the status 503, a write may or may not take effect.
 
 use crate::bugs::Bug;
-use crate::durable_log::{Entry, RequestId};
+use crate::log::{Entry, RequestId};
 use crate::replica::Event;
 use crate::store::Store;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};

@@ -1,7 +1,7 @@
 //! The messages between replicas, and their encoding.
 
 use crate::codec::{Decoder, Encoder};
-use crate::durable_log::{Entry, Log, RequestId};
+use crate::log::{Entry, Log, RequestId};
 
 pub struct Message {
     pub from: u64,

@@ -5,7 +5,7 @@
 
 use crate::bugs::Bug;
 use crate::checkpoint::Checkpoint;
-use crate::durable_log::{Entry, Log, RequestId};
+use crate::log::{Entry, Log, RequestId};
 use crate::message::{Body, Chunk, LogState, Message};
 use crate::net::Network;
 use crate::report;

@@ -4,7 +4,7 @@
 use crate::bugs::Bug;
 use crate::checkpoint::Checkpoint;
 use crate::codec::{checksum, read_frame, Decoder, Encoder};
-use crate::durable_log::{Entry, Log, RequestId};
+use crate::log::{Entry, Log, RequestId};
 use crate::replica::Event;
 use crate::report;
 use std::collections::BTreeMap;

@@ -4,7 +4,7 @@
 use crate::bugs::Bug;
 use crate::checkpoint::{self, numbered_files, Checkpoint};
 use crate::codec::{read_frame, Decoder, Encoder};
-use crate::durable_log::{Entry, Log};
+use crate::log::{Entry, Log};
 use crate::replica::Event;
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, File};
