@@ -16,6 +16,8 @@ use std::time::Duration;
 
 /// The entry of [`Topic::Detection`] for the runs of a target file that expects facts.
 const EXPECTED_FACTS: &str = "expected facts";
+/// The entry of [`Topic::Detection`] for a search whose trials for denied leaks or traffic were cut short.
+pub const DENIED_GROWTH: &str = "denied leaks and traffic";
 /// Number of words by which errors are told apart.
 const ERROR_WORDS_MAX: usize = 12;
 

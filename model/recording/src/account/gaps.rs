@@ -1,7 +1,7 @@
 //! The rule of evidence for all commands: a pass needs a success of each thing that the runs were meant to exercise.
 
 use super::services::shortfall;
-use super::{Account, EXPECTED_FACTS, Entry, Topic};
+use super::{Account, DENIED_GROWTH, EXPECTED_FACTS, Entry, Topic};
 use crate::trace::JUDGE_PROPERTY;
 use schism_core::fault::{TestKind, is_action_word};
 use schism_history::numbers::format_count;
@@ -94,6 +94,9 @@ impl Account {
             }
             (Topic::Property, _) if name == JUDGE_PROPERTY && self.undecided_case.is_none() => {
                 "the `judge` had nothing to judge".to_owned()
+            }
+            (Topic::Detection, _) if name == DENIED_GROWTH => {
+                "the time ran out before the trials for the denied leaks or traffic had ended; search longer".to_owned()
             }
             (Topic::Detection, _) if name == EXPECTED_FACTS => self.describe_missing_facts(),
             _ => return None,

@@ -14,6 +14,7 @@ use schism_core::campaign::is_cancelled;
 use schism_core::schedule::{Schedule, Step};
 use schism_core::warning::{WarningKind, WarningLevel};
 use schism_properties::growth::{LEAK_REPETITIONS, TRAFFIC_IDLE};
+use schism_recording::account::DENIED_GROWTH;
 use schism_recording::behaviour::{Account, Entry, Topic};
 use schism_recording::idle_periods::REPETITIONS_MIN;
 use schism_recording::trace::Trace;
@@ -43,6 +44,16 @@ pub(super) struct GrowthTrials {
     pub account: Account,
     /// The schedules that break a property, such as a denied warning.
     pub failing: Vec<(Identity, Schedule<AnyOp>)>,
+}
+
+impl GrowthTrials {
+    /// Only these trials can show a denied warning, so there is no pass without them.
+    fn note_lack_of_time(&mut self, is_denied: bool) {
+        self.account.leave_out(Topic::Warning, "trial", OUT_OF_TIME.to_owned());
+        if is_denied {
+            self.account.add(Topic::Detection, DENIED_GROWTH, &Entry::once(false));
+        }
+    }
 }
 
 /// The commands and clients that write the data of a trial.
@@ -118,7 +129,7 @@ pub(super) fn make_growth_trials(engine: &Engine, count: usize) -> GrowthTrials 
         subject.print_phase(&engine.settings, "trial", "a repeated outage, to look for leaks");
         let run = || run_until_conclusive(engine, outage, workload, &trials.account);
         let Ok((schedule, trace, verdict)) = subject.watch_trial(&settings, run) else {
-            trials.account.leave_out(Topic::Warning, "trial", OUT_OF_TIME.to_owned());
+            trials.note_lack_of_time(is_denied);
             break;
         };
         count_warnings(levels, &trace.remarks, &|| schedule.to_string(), &mut trials.account);
@@ -141,7 +152,7 @@ pub(super) fn make_growth_trials(engine: &Engine, count: usize) -> GrowthTrials 
                 }
             }
             RunVerdict::Unknown(_) if is_cancelled() => {
-                trials.account.leave_out(Topic::Warning, "trial", OUT_OF_TIME.to_owned());
+                trials.note_lack_of_time(is_denied);
                 break;
             }
             RunVerdict::Unknown(reason) => {
