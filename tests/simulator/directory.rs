@@ -23,7 +23,7 @@ impl Node for Script {
                 ["rename", from, to] => io.disk().rename(from, to),
                 ["delete", file] => io.disk().delete(file),
                 ["truncate", file, size] => {
-                    io.disk().truncate(file, size.parse().expect("a number"))
+                    io.disk().truncate(file, size.parse().expect("a number"));
                 }
                 _ => panic!("{command}"),
             }

@@ -226,7 +226,7 @@ fn the_name_server_knows_the_nodes_and_hides_other_hosts() {
         "198.18.0.2 STREAM n2",
         "198.18.0.2 STREAM db.example",
         "127.0.0.1 STREAM localhost",
-        "198.18.0.2 n2",
+        "198.18.0.2 DB.example",
     ];
     assert_eq!(words, expected);
     assert_eq!(run.hidden, ["the host `n3` outside of the nodes"]);
