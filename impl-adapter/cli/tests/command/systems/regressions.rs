@@ -102,10 +102,7 @@ const SERVICE: &str = r#"import socket, sys
 listener = socket.create_server(("", 80))
 while True:
     with listener.accept()[0] as peer:
-        request = b""
-        while not request.endswith(b"\r\n\r\n") and (part := peer.recv(999)):
-            request += part
-        status = sys.argv[1] if b"/orders/" in request else "200"
+        status = sys.argv[1] if b"/orders/" in peer.recv(999) else "200"
         peer.sendall(f"HTTP/1.0 {status} X\r\nContent-Length: 0\r\n\r\n".encode())
 "#;
 const GET: &str = r#"#!/bin/bash

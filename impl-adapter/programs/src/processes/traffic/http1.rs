@@ -29,6 +29,8 @@ pub(super) struct Http1 {
     streams: [Stream; 2],
     /// The methods of the requests without a response.
     methods: VecDeque<Method>,
+    /// Whether the present request has its first line, and lacks some of its headers.
+    is_within_head: bool,
 }
 
 #[derive(PartialEq)]
@@ -130,30 +132,38 @@ impl Stream {
 }
 
 impl Http1 {
+    /// A request counts from its first line on, because a server may respond without reading more.
     fn read_request(&mut self, input: &mut Bytes, out: &mut Messages) -> Result<(), Obstacle> {
         let mut headers = [EMPTY_HEADER; HEADERS_MAX];
         let mut request = httparse::Request::new(&mut headers);
-        let Some(size) = complete(request.parse(input))? else { return Ok(()) };
+        let size = complete(request.parse(input))?;
+        if request.version.is_none() || (size.is_none() && self.is_within_head) {
+            return Ok(());
+        }
         let (method, target) = request.method.zip(request.path).ok_or(Obstacle::Malformed)?;
+        let headers = if size.is_some() { &*request.headers } else { &[] };
         let stream = &mut self.streams[Side::Client as usize];
-        stream.expected = framing(request.headers, Expected::Head)?;
+        stream.expected = framing(headers, Expected::Head)?;
         if out.keeps_content {
-            stream.keep_head(request_line(method, target), target, request.headers);
+            stream.keep_head(request_line(method, target), target, headers);
             let path = target.split('?').next().unwrap_or_default();
             stream.is_body_secret = mentions_secret(path) || path.contains("login");
         }
-        out.add(Side::Client, Part::Request { kind: request_kind(method, target) }, || {
-            stream.describe()
-        });
-        if stream.is_body_secret {
-            out.expect_secret();
+        if !std::mem::replace(&mut self.is_within_head, size.is_none()) {
+            let kind = request_kind(method, target);
+            out.add(Side::Client, Part::Request { kind }, || stream.describe());
+            if stream.is_body_secret {
+                out.expect_secret();
+            }
+            self.methods.push_back(match method {
+                "HEAD" => Method::Head,
+                "CONNECT" => Method::Connect,
+                _ => Method::Other,
+            });
+        } else if out.keeps_content {
+            out.add(Side::Client, Part::Revision, || stream.describe());
         }
-        self.methods.push_back(match method {
-            "HEAD" => Method::Head,
-            "CONNECT" => Method::Connect,
-            _ => Method::Other,
-        });
-        input.advance(size);
+        input.advance(size.unwrap_or(0));
         if self.methods.len() > PIPELINED_MAX { Err(Obstacle::TooLarge) } else { Ok(()) }
     }
 

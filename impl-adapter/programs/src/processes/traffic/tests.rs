@@ -50,6 +50,13 @@ fn assert_decodes(turns: &[&[u8]], expected: &[[&str; 2]]) {
 }
 
 #[test]
+fn a_response_to_the_first_line_of_a_request_is_paired_with_it() {
+    let turns = alternating(&[b"GET /orders/1 HTTP/1.0\r\n", b"HTTP/1.0 403 No\r\n\r\n", b"\r\n"]);
+    let heads = Vec::from_iter(decode(&turns, usize::MAX, false).into_iter().map(|[it, _]| it));
+    assert_eq!(heads, ["1> GET /orders/*", "1< 403"]);
+}
+
+#[test]
 fn http_has_lengths_chunks_and_responses_without_a_body() {
     assert_decodes(
         &[
