@@ -18,6 +18,8 @@ use std::time::Duration;
 const EXPECTED_FACTS: &str = "expected facts";
 /// The entry of [`Topic::Detection`] for a search whose trials for denied leaks or traffic were cut short.
 pub const DENIED_GROWTH: &str = "denied leaks and traffic";
+/// The entry of [`Topic::Detection`] for a search whose time ended during the base runs of its small cases.
+pub const BASE_RUNS: &str = "base runs";
 /// Number of words by which errors are told apart.
 const ERROR_WORDS_MAX: usize = 12;
 

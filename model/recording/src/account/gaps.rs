@@ -1,7 +1,7 @@
 //! The rule of evidence for all commands: a pass needs a success of each thing that the runs were meant to exercise.
 
 use super::services::shortfall;
-use super::{Account, DENIED_GROWTH, EXPECTED_FACTS, Entry, Topic};
+use super::{Account, BASE_RUNS, DENIED_GROWTH, EXPECTED_FACTS, Entry, Topic};
 use crate::trace::JUDGE_PROPERTY;
 use schism_core::fault::{TestKind, is_action_word};
 use schism_history::numbers::format_count;
@@ -97,6 +97,9 @@ impl Account {
             }
             (Topic::Detection, _) if name == DENIED_GROWTH => {
                 "the time ran out before the trials for the denied leaks or traffic had ended; search longer".to_owned()
+            }
+            (Topic::Detection, _) if name == BASE_RUNS => {
+                "the time ran out before the first small case; search longer, or set the number of cases".to_owned()
             }
             (Topic::Detection, _) if name == EXPECTED_FACTS => self.describe_missing_facts(),
             _ => return None,

@@ -17,6 +17,7 @@ use schism_history::history::Outcome;
 use schism_history::id::NodeId;
 use schism_history::seed::Seed;
 use schism_properties::judge::membership::unprovable_clauses;
+use schism_recording::account::BASE_RUNS;
 use schism_recording::behaviour::{Account, Entry, Topic, UndecidedCase};
 use schism_recording::observation::observe;
 use schism_recording::trace::{NOT_SENT, StepRecord, Trace};
@@ -357,7 +358,10 @@ pub(crate) fn skip_late_faults(engine: &Engine, tally: &mut Tally) {
     }
     let kinds = match engine.small_cases.get().and_then(Option::as_ref) {
         Some(cases) => cases.kinds(),
-        None if has_unfinished_base_runs(engine) => subject.shape.claim.kinds().collect(),
+        None if has_unfinished_base_runs(engine) => {
+            tally.account_mut().add(Topic::Detection, BASE_RUNS, &Entry::once(false));
+            subject.shape.claim.kinds().collect()
+        }
         // With other numbers of faults or requests, it is unknown which kinds can apply.
         None if tally.effective_faults() > 0 || *subject.shape.faults.end() == 0 => return,
         None => subject.shape.claim.kinds().collect(),
