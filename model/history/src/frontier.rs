@@ -46,6 +46,10 @@ pub(crate) type Progress<'a> = &'a dyn Fn(u64);
 /// Takes steps from a budget; `None` if it has run out.
 #[inline]
 pub(crate) fn spend(budget: &mut u64, steps: u64, progress: Progress<'_>) -> Option<()> {
+    if !crate::allowance::take(steps) {
+        *budget = 0;
+        return None;
+    }
     let before = std::mem::replace(budget, budget.saturating_sub(steps));
     let reports = before / PROGRESS_STEPS - *budget / PROGRESS_STEPS;
     if reports > 0 {

@@ -7,6 +7,8 @@
 //! right if they don't. [`isolation`] checks transactions, and [`invariants`] checks sets, counters
 //! and other workloads.
 
+#[doc(hidden)]
+pub mod allowance;
 pub mod anomaly;
 pub mod consistency;
 pub mod error;

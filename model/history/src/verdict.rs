@@ -64,7 +64,8 @@ pub struct Failure {
     pub clause: String,
 }
 
-pub(crate) const LOST_WRITE: &str = "lost acknowledged write";
+#[doc(hidden)]
+pub const LOST_WRITE: &str = "lost acknowledged write";
 #[doc(hidden)]
 pub const STALE_READ: &str = "stale read";
 pub(crate) const DIRTY_READ: &str = "dirty read";

@@ -4,7 +4,8 @@
 //! a smaller one, so several failing schedules are shrunk, and the smallest result is reported.
 //! They are later cases that fail in the same way, and the same cases with their steps removed in
 //! another order. The small results are then shrunk further by leaps, which remove a step and
-//! change something else at once, and by a walk. The failure keeps its property and its clause.
+//! change something else at once, and by a walk. The failure keeps its property and its clause,
+//! unless a stale read turns out to be a lost write.
 //! Among the smallest results, the one that fails under the most seeds wins.
 //!
 //! The limits in this module count schedules and runs, never time. So a hunt reports the same
@@ -31,11 +32,12 @@ use generalise::{Generaliser, rewrite_at_once};
 use minimise::{Budget, ShrinkResult, minimise};
 use schism_core::campaign::{CancelScope, StopFlag, is_cancelled};
 use schism_core::schedule::{Schedule, Timing};
+use schism_history::allowance::within_steps;
 use schism_history::seed::Seed;
 use schism_history::sorting::sort_by_key;
 use schism_history::spec::Spec;
 use schism_history::time::Time;
-use schism_history::verdict::{Failure, Violation};
+use schism_history::verdict::{Failure, LOST_WRITE, STALE_READ, Violation};
 use schism_recording::trace::{Digest, EventKind, StepRecord, Trace};
 use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
 use schism_search::counterexample::{Confidence, Cost, Counterexample};
@@ -47,6 +49,11 @@ use step_order::sort_steps;
 
 /// Number of cases after the first failing one that are tried as well.
 const FOLLOWING_CASES: u64 = 64;
+
+/// A later case is left out if its history takes this number of steps to judge, since most of its candidates would be
+/// slow too. No further cases are tried after `HARD_CASES_MAX` of them.
+const JUDGING_STEPS_MAX: u64 = 1 << 13;
+const HARD_CASES_MAX: u32 = 4;
 
 /// Maximum number of failing cases to shrink.
 const FAILING_CASES_MAX: usize = 6;
@@ -175,18 +182,25 @@ fn failing_cases(
     }
     let settings = &engine.settings;
     let last = settings.effort.cases.clamp(first + 1, first + following);
-    let (mut failing, mut events) = (Vec::new(), 0);
+    let (mut failing, mut events, mut hard_cases) = (Vec::new(), 0, 0);
     let mut reruns = begin_reruns(engine, "find more failing cases");
     for case in first..last {
         // If a stop is requested, the first one is enough.
-        let is_spent = events > FOLLOWING_EVENTS_MAX || reruns.is_out_of_time();
+        let is_spent = events > FOLLOWING_EVENTS_MAX
+            || hard_cases >= HARD_CASES_MAX
+            || reruns.is_out_of_time();
         if case > first && (settings.stop.is_requested() || is_spent) {
             break;
         }
         let schedule = case_schedule(case);
-        let (trace, verdict) = engine.subject.run_and_judge(&schedule);
-        events += trace.counts.events;
+        let steps = if failing.is_empty() { u64::MAX } else { JUDGING_STEPS_MAX };
+        let judged = within_steps(steps, || engine.subject.run_and_judge(&schedule));
         reruns.count();
+        let Some((trace, verdict)) = judged else {
+            hard_cases += 1;
+            continue;
+        };
+        events += trace.counts.events;
         if let RunVerdict::Broken(violation) = verdict
             && !engine.subject.known_failures.contains(&violation.failure)
         {
@@ -300,6 +314,7 @@ impl<'a> ShrinkSearch<'a> {
         if let Some(first) = first_starts.first().filter(|_| self.engine.capabilities().repeats) {
             self.leap(on_failure);
             self.walk(&first.schedule, on_failure);
+            self.follow_lost_write(on_failure);
             self.generalise();
         }
     }
@@ -377,6 +392,26 @@ impl<'a> ShrinkSearch<'a> {
         }
     }
 
+    /// If the write that a stale read has missed is lost for good, the steps after it only hide that. The search then
+    /// goes on to the loss. A saved failure keeps its name, and so do those of a search that lists each failure.
+    fn follow_lost_write(&mut self, on_failure: OnFailure<'_>) {
+        let (engine, Some((best, start))) = (self.engine, &self.best) else { return };
+        let is_new = start.case > 0 && !engine.settings.keeps_going;
+        if !is_new || best.failure.clause != STALE_READ || self.is_done(u64::MAX) {
+            return;
+        }
+        let lost = Failure { clause: LOST_WRITE.to_owned(), ..best.failure.clone() };
+        let last = best.schedule.steps.len() - 1;
+        let schedule = best.schedule.without_step(last);
+        if !engine.subject.known_failures.contains(&lost)
+            && fails_like(engine, &schedule, &lost).is_some()
+        {
+            let start = ShrinkStart { schedule, failure: lost, walk: 0, ..start.clone() };
+            self.best = None;
+            self.shrink(start, on_failure);
+        }
+    }
+
     /// Replaces the best result by the schedule of its size that fails under the most seeds.
     fn generalise(&mut self) {
         let Some((best, start)) = &mut self.best else { return };
@@ -385,7 +420,7 @@ impl<'a> ShrinkSearch<'a> {
         }
         let failing = (best.schedule.clone(), &best.failure);
         let mut generaliser = Generaliser::new(self.engine, failing, &mut self.budget);
-        for other in &self.leap_starts {
+        for other in self.leap_starts.iter().filter(|it| it.failure == best.failure) {
             if size(&other.schedule) == size(&best.schedule) && generaliser.prefer(&other.schedule)
             {
                 start.clone_from(other);

@@ -1,0 +1,47 @@
+//! Limits the steps that all searches for an order take together on one thread. A caller that does not need a
+//! verdict uses this to give up on hard histories, whichever properties it checks. The limit counts no time, so it is
+//! deterministic.
+
+use std::cell::Cell;
+
+thread_local! {
+    static STEPS_LEFT: Cell<u64> = const { Cell::new(u64::MAX) };
+}
+
+/// Restores the outer allowance, also after a panic.
+struct Restore(u64);
+
+impl Drop for Restore {
+    fn drop(&mut self) {
+        STEPS_LEFT.set(self.0);
+    }
+}
+
+/// Returns the result of `judge`, or `None` if its searches needed this number of steps or more.
+pub fn within_steps<T>(steps: u64, judge: impl FnOnce() -> T) -> Option<T> {
+    let _restore = Restore(STEPS_LEFT.replace(steps));
+    let result = judge();
+    (STEPS_LEFT.get() > 0).then_some(result)
+}
+
+/// Takes steps from the allowance, and returns whether any are left.
+#[inline]
+pub(crate) fn take(steps: u64) -> bool {
+    let left = STEPS_LEFT.get().saturating_sub(steps);
+    STEPS_LEFT.set(left);
+    left > 0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::within_steps;
+    use crate::frontier::spend;
+
+    #[test]
+    fn a_spent_allowance_ends_each_search_until_its_scope_ends() {
+        let search = |steps| spend(&mut 1_000, steps, &|_| {}).is_some();
+        assert_eq!(within_steps(10, || search(9)), Some(true));
+        assert_eq!(within_steps(10, || assert!(search(6) && !search(6) && !search(0))), None);
+        assert!(search(999));
+    }
+}
