@@ -174,7 +174,7 @@ pub struct Content {
 impl Content {
     #[must_use]
     pub fn new(text: String, data: &str) -> Content {
-        let parts = words(data).flat_map(|word| word.split(['-', '_']));
+        let parts = words(data).flat_map(|word| word.split(['-', '_', '.']));
         let parts = parts.filter(|part| part.len() >= LONG_ID_MIN);
         let mut words = Vec::from_iter(words(data).chain(parts).map(digest));
         words.sort_unstable();

@@ -2,7 +2,7 @@
 //! as injection points.
 
 use super::process::{DownCause, PendingCrash};
-use super::run_step::{FaultStart, NoEffectReason};
+use super::run_step::{FaultStart, NOTE_NOT_TRIGGERED, NoEffectReason};
 use super::{MessageInTransit, Simulator};
 use schism_core::fault::{Caller, CrashPoint, EffectKind, Interception, LINK_RESETS, LinkFault};
 use schism_core::fault::{ReplyKind, ReplyLoss, Seen, Segment};
@@ -43,6 +43,20 @@ struct Cut {
     until: Time,
     /// The number of events before it.
     events: u64,
+}
+
+/// Extends the note of a step that still waits by a kind of request that it has let pass, so that a typo shows.
+fn add_other_kind(note: &mut String, kind: &str) {
+    const NOTE_MAX: usize = 300;
+    let quoted = format!("`{kind}`");
+    if note == NOTE_NOT_TRIGGERED {
+        *note += &format!("; other replies were to {quoted}");
+    } else if note.starts_with(NOTE_NOT_TRIGGERED)
+        && !note.contains(&quoted)
+        && !note.ends_with('…')
+    {
+        *note += &format!(", {}", if note.len() < NOTE_MAX { &quoted } else { "…" });
+    }
 }
 
 /// Tells the replies of an unknown protocol apart, by their positions in their connections and by their sizes.
@@ -121,10 +135,15 @@ impl<N: Node> Simulator<'_, N> {
             if is_selected(waiting)
                 && waiting.link[0].is_none_or(|server| server == link[0])
                 && waiting.link[1].map_or(is_for_node, |caller| caller == link[1])
-                && (waiting.what.request.is_none() || waiting.what.request == request)
             {
-                waiting.what.nth = waiting.what.nth.saturating_sub(1);
-                due = due.or((waiting.what.nth == 0).then_some(index));
+                if waiting.what.request.is_none() || waiting.what.request == request {
+                    waiting.what.nth = waiting.what.nth.saturating_sub(1);
+                    due = due.or((waiting.what.nth == 0).then_some(index));
+                } else if let (Some(kind), Some(note)) =
+                    (&request, &mut self.plan.record(waiting.step).note)
+                {
+                    add_other_kind(note, kind);
+                }
             }
         }
         let WaitingStep { step, what, .. } = self.replies.waiting.remove(due?);

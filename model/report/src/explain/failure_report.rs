@@ -23,7 +23,7 @@ use schism_core::schedule::{Action, Anchor, Schedule, Step, When};
 use schism_history::id::NodeId;
 use schism_history::verdict::Violation;
 use schism_recording::observation::observe;
-use schism_recording::trace::{EventKind, StepRecord, Trace};
+use schism_recording::trace::{EventKind, StepRecord, TEST_PROPERTY, Trace};
 use schism_search::counterexample::FailureRate;
 use schism_search::counterexample::{Cost, Counterexample, DecisiveMoment};
 use std::collections::BTreeSet;
@@ -60,6 +60,10 @@ const TABLE_MAX: usize = 20;
 const QUOTE_MAX: usize = 50;
 /// The timeline may always take this number of lines, however long the rest is.
 const PICTURE_MIN: usize = 8;
+/// For a test that fails without any fault.
+const PATH_HINT: &str = "if the test works in your shell: it does not get your shell's variables. List a virtual \
+    environment's `bin` in the key `path`, and set other variables in `env`";
+
 /// The lines that an abridged report needs besides the explanation, the timeline and the steps.
 const ENDING_LINES: usize = 14;
 
@@ -113,6 +117,11 @@ pub fn report_of_context<N: Node>(
         let mut actions = counterexample.schedule.steps.iter().map(|step| &step.action);
         let has_faults = actions.any(|action| matches!(action, Action::Fault(_)));
         lines_below.extend(labelled(if has_faults { "tcp" } else { "hint" }, &split, usize::MAX));
+    }
+    if counterexample.violation.failure.property == TEST_PROPERTY
+        && counterexample.schedule.steps.is_empty()
+    {
+        lines_below.extend(labelled("hint", PATH_HINT, usize::MAX));
     }
     lines_below.extend(labelled("rule", &counterexample.violation.rule, 4));
     lines_below.extend(labelled("facts", &context.fact_advice().unwrap_or_default(), usize::MAX));

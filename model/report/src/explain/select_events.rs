@@ -240,8 +240,12 @@ fn answer_texts<N: Node>(context: &FailureContext<'_, N>, place: usize) -> (Stri
 /// Adds the start of the quiesce phase, lost messages, and nodes that go down or come up, unless
 /// another row already shows that.
 fn add_node_changes<N: Node>(context: &FailureContext<'_, N>, rows: &mut Vec<TimelineRow>) {
+    // The notes of actions say nothing about the state of their nodes.
+    let telling = rows
+        .iter()
+        .filter(|row| row.priority != RowPriority::NodeChange || row.kind != RowKind::Other);
     let nodes_shown: Vec<(NodeId, Moment)> =
-        rows.iter().flat_map(|row| row.nodes().map(|node| (node, row.at))).collect();
+        telling.flat_map(|row| row.nodes().map(|node| (node, row.at))).collect();
     let is_shown = |node: NodeId, at: Moment| {
         nodes_shown.iter().any(|(other, when)| *other == node && when.time == at.time)
     };

@@ -81,13 +81,22 @@ impl Sequence {
         let output = violation.explanation.split_once('\n').map_or("", |(_, output)| output);
         let blames_test =
             [TEST_PROPERTY, ASSERTION_PROPERTY].contains(&&*violation.failure.property);
-        let selection = Selection::new(calls, output, blames_test);
+        let name = |node| node_name(&context.counterexample.schedule, context.trace, node);
+        let mut faults = fault_rows(context, &name);
+        let mut selection = Selection::new(calls, output, blames_test);
+        // A repetition that precedes all faults also occurs without them.
+        let has_faults = context.counterexample.schedule.fault_count() > 0;
+        if let Some(first) = faults.iter().map(|it| it.at).min().filter(|_| has_faults) {
+            selection.repeats.retain(|repeat, earlier| {
+                let sent = calls[*repeat].request.sent;
+                sent > first || !calls[*earlier].has_succeeded_by(sent)
+            });
+        }
         // The timeline explains the operations of a `client`, but lacks the retries between services.
         let has_client = !context.trace.history.operations.is_empty() && !blames_test;
         if selection.calls.is_empty() || (has_client && selection.repeats.is_empty()) {
             return None;
         }
-        let name = |node| node_name(&context.counterexample.schedule, context.trace, node);
         let builder = Builder { calls, selection, name: &name, until: violation.at };
         let shown = builder.shown_calls();
         let mut rows = Vec::from_iter(shown.iter().flat_map(|index| builder.rows_of(*index)));
@@ -95,7 +104,13 @@ impl Sequence {
         let nodes = rows.iter().filter_map(|row| row.ends).flatten().filter(|it| seen.insert(*it));
         let mut lanes = Vec::from_iter(nodes.map(|node| (node, name(node))));
         lanes.sort_by_key(|(node, _)| node.0 <= context.counterexample.schedule.nodes);
-        let faults = fault_rows(context, &rows, &name);
+        // The faults that are nearest to the marked messages, or else to any.
+        faults.sort_by_key(|fault| {
+            rows.iter()
+                .map(|it| (it.marks.is_empty(), it.at.time.0.abs_diff(fault.at.time.0)))
+                .min()
+        });
+        faults.truncate(EVENTS_MAX);
         // A log line mostly precedes the messages of its event.
         rows.splice(..0, builder.log_rows(&context.trace.events, &rows, &seen));
         rows.extend(faults);
@@ -114,10 +129,9 @@ impl Sequence {
     }
 }
 
-/// The faults, exits and restarts that are nearest to the marked messages, or else to any.
+/// The faults, exits and restarts of the run.
 fn fault_rows<N: Node>(
     context: &FailureContext<'_, N>,
-    messages: &[Row],
     name: &dyn Fn(NodeId) -> String,
 ) -> Vec<Row> {
     let is_fault = |step: usize| match &context.counterexample.schedule.steps[step].action {
@@ -151,10 +165,6 @@ fn fault_rows<N: Node>(
         }
         _ => None,
     }));
-    rows.sort_by_key(|row| {
-        messages.iter().map(|it| (it.marks.is_empty(), it.at.time.0.abs_diff(row.at.time.0))).min()
-    });
-    rows.truncate(EVENTS_MAX);
     rows
 }
 
@@ -265,7 +275,14 @@ impl Builder<'_> {
                 _ => {}
             }
         }
-        rows.into_iter().rev().take(LOG_LINES_MAX).collect()
+        rows.reverse();
+        // The last line mostly says how a series of attempts has ended.
+        if let omitted @ 1.. = rows.len().saturating_sub(LOG_LINES_MAX) {
+            rows.drain(LOG_LINES_MAX - 1..rows.len() - 1);
+            let last = &mut rows[LOG_LINES_MAX - 1].text;
+            *last = format!("[after {}] {last}", format_count(omitted as u64, "more line"));
+        }
+        rows
     }
 
     fn findings(&self, events: &[EventRecord]) -> Vec<String> {

@@ -230,9 +230,7 @@ pub fn summary(name: &str, tally: &Tally, claim: &Nemesis, seed: u64, longer: &s
     if is_unfinished(tally) && !new.is_empty() {
         lines.extend(labelled("coverage", &format!("{new}; {longer}"), 2));
     }
-    // Only the full report has the coverage of shared libraries.
-    let code = tally.behaviours.code.iter().flat_map(|code| facts_of_file(code, tally, 4));
-    lines.extend(code.flat_map(|(label, text)| labelled(label, &text, 4)));
+    lines.extend(code_lines(tally));
     let missing: Vec<&str> = tally.never_reached().collect();
     if !missing.is_empty() {
         let text = name_all(["condition", "conditions"], &missing) + ", which no case reached";
@@ -301,6 +299,7 @@ fn facts_of_file(
     }
     let [reached, all] = [code.reached(), code.functions()];
     let growth = match code.last_growth {
+        _ if reached == 0 => "no case has used it".to_owned(),
         0 => "all of them before the first case".to_owned(),
         case if 2 * case > tally.cases => {
             format!("that still grew in case {}", format_number(case))
