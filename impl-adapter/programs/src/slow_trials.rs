@@ -13,6 +13,8 @@ use std::time::Duration;
 
 /// The real time between two lines about one run.
 const LINE_INTERVAL: Duration = Duration::from_secs(10);
+/// The real time between two looks at the stage of a run.
+const STAGE_INTERVAL: Duration = Duration::from_millis(200);
 /// Samples miss the time in Linux and in short processes. So a run also ends after this multiple of its limit in real time.
 const REAL_TIME_FACTOR: u32 = 10;
 /// The number of the latest samples that decide which place is named.
@@ -31,6 +33,9 @@ struct Trial {
     /// Set once the run has exceeded its limit.
     error: Option<String>,
     has_kept_logs: bool,
+    /// The simulated time and the stage of the run, and the real time at which that text is renewed.
+    stage: String,
+    next_stage: Duration,
 }
 
 /// The value that occurs most often.
@@ -59,7 +64,9 @@ fn describe_place(sample: &Sample) -> String {
 impl Trial {
     fn new(limit: TrialLimit) -> Trial {
         let (clock, samples) = (Stopwatch::start(), Vec::new());
-        Trial { limit, clock, next_line: LINE_INTERVAL, samples, error: None, has_kept_logs: false }
+        let (stage, next_stage, error, has_kept_logs) = Default::default();
+        let next_line = LINE_INTERVAL;
+        Trial { limit, clock, next_line, samples, error, has_kept_logs, stage, next_stage }
     }
 
     fn describe_activity(&self) -> String {
@@ -97,7 +104,8 @@ impl Trial {
             self.limit.stop.request();
         } else if elapsed >= self.next_line {
             self.next_line = elapsed + LINE_INTERVAL;
-            self.print(&format!("after {} s, {}", elapsed.as_secs(), self.describe_activity()));
+            let (seconds, activity) = (elapsed.as_secs(), self.describe_activity());
+            self.print(format!("after {seconds} s, {activity}\n{}", self.stage).trim_end());
         }
     }
 }
@@ -118,6 +126,19 @@ pub(crate) fn watch_trial(limit: TrialLimit, run: &mut dyn FnMut()) -> Option<St
 /// Prints a line or cancels the run, if this thread makes a trial and that is due.
 pub(crate) fn poll() {
     TRIAL.with_borrow_mut(|trial| trial.iter_mut().for_each(Trial::poll));
+}
+
+/// Like [`poll`], for a caller that can say how far the run has come.
+pub(crate) fn poll_at(describe_stage: impl FnOnce() -> String) {
+    let is_due = |trial: &Trial| trial.clock.elapsed() >= trial.next_stage;
+    if TRIAL.with_borrow(|trial| trial.as_ref().is_some_and(is_due)) {
+        let stage = describe_stage();
+        TRIAL.with_borrow_mut(|trial| {
+            let Some(trial) = trial else { return };
+            (trial.stage, trial.next_stage) = (stage, trial.clock.elapsed() + STAGE_INTERVAL);
+        });
+    }
+    poll();
 }
 
 /// Notes the end of a run. `keep_logs` saves its logs, and adds their place to a text.

@@ -76,7 +76,7 @@ pub(crate) enum Command {
     Replay(Replay),
     /// Debug the nodes of a failure, or export their files and packets
     Inspect(crate::inspect::Inspect),
-    /// Test a fix with many more variations than `replay` runs
+    /// Test a fix with many neighbours of a saved failure
     Confirm(Confirm),
     /// Minimise a saved failure further
     Shrink(Shrink),

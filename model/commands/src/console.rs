@@ -7,6 +7,7 @@ use clap::builder::styling::{AnsiColor, Style};
 use indicatif::{ProgressDrawTarget, ProgressState, ProgressStyle};
 use schism::campaign::{ReplayRuns, StopFlag};
 use schism::check::CheckVerdict;
+use schism::check::internal::FAILED_SET_UP;
 use schism::error::Error;
 use schism::explain::{abridge_failure, abridge_pass, format_number};
 use std::cell::Cell;
@@ -218,7 +219,8 @@ impl<'a, 's> Console<'a, 's> {
     pub(crate) fn print_error(&mut self, error: &CliError) -> Exit {
         // Ignore write errors: stderr may be closed, and the exit code reports the failure too.
         let _ = write_text(self.streams.err, &format!("error: {}", error.text), &mut false);
-        self.topic = error.topic.or(self.topic);
+        let of_set_up = error.text.contains(FAILED_SET_UP).then_some("target-files");
+        self.topic = error.topic.or(of_set_up).or(self.topic);
         Exit::Misuse
     }
 

@@ -8,7 +8,7 @@
 //! The kernel does not depend on the simulator, so its crate has a link to this file.
 
 /// For each version from 1, the format of the schedules that were saved on it. Older formats mean version 1.
-const FORMATS: &[u32] = &[4, 5, 6, 7];
+const FORMATS: &[u32] = &[4, 5, 6, 7, 8];
 
 macro_rules! behaviours {
     ($($(#[$comment:meta])+ $version:literal => $name:ident,)+) => {
@@ -120,6 +120,12 @@ behaviours! {
     4 => Backlogs,
     /// The first write of a TCP connection is split only between frames.
     4 => WholeFirstWrites,
+    /// The setup repeats a failing request or command less and less often, and says what it waits for.
+    5 => SetupBackoff,
+    /// The setup and catching up also try the workload's own operations, and followers may refuse reads.
+    5 => OwnSetupRequests,
+    /// Each machine has its own `/run`.
+    5 => OwnRunDirectory,
 }
 
 /// A version of the simulated kernel. The default is the latest.

@@ -90,7 +90,7 @@ pub use virtual_time::SimulatedSystem;
 pub mod internal {
     pub use crate::engine::hunt::{WorkerResults, not_reproduced};
     pub use crate::engine::run::test_progress::TestProgress;
-    pub use crate::engine::subject::both_times::FAILED_SET_UP;
+    pub use crate::engine::subject::both_times::{FAILED_SET_UP, REFUSED_SET_UP};
     pub use crate::engine::subject::watched_system::{ProgramTraits, WatchedCode, Watcher};
     pub use crate::engine::subject::{ScheduleSource, Subject};
     #[doc(hidden)]

@@ -82,7 +82,7 @@ impl Run {
             seed: self.seed,
             names: vec![("n1".to_owned(), 1)],
             environment: self.environment()?,
-            private_folders: ["/tmp", "/var/tmp", "/dev/shm"].map(Into::into).into(),
+            private_folders: [Boot::usual_private_folders(true), vec!["/dev/shm".into()]].concat(),
             limits: Limits {
                 computing: u64::from(self.compute_limit) * SECOND,
                 busy: 600 * SECOND,

@@ -3,8 +3,12 @@
 use crate::{Alias, Container, JobRoot, Packet, ProbedFile, SharedUse, Stalls, Survivors};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::PathBuf;
+
+/// The directory for the sockets, locks and process ids of daemons. Linux keeps it in memory.
+pub(crate) const RUN: &str = "/run";
 
 /// A duration, or a time since the start of the run on a node's monotonic clock.
 pub type Nanoseconds = u64;
@@ -81,6 +85,21 @@ pub struct Boot {
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 impl Boot {
+    /// The value of [`Boot::private_folders`] for an ordinary host. Packages create their directories in `/run` at
+    /// each boot, so a machine has those of this computer.
+    #[must_use]
+    pub fn usual_private_folders(has_own_run: bool) -> Vec<PathBuf> {
+        let mut folders = vec![PathBuf::from("/tmp"), PathBuf::from("/var/tmp")];
+        if has_own_run {
+            let entries = std::fs::read_dir(RUN).into_iter().flatten().flatten();
+            let directories = entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir()));
+            let mut paths = BTreeSet::from_iter(directories.map(|entry| entry.path()));
+            paths.insert(PathBuf::from(RUN).join("lock"));
+            folders.extend(paths.into_iter().chain([RUN.into()]));
+        }
+        folders
+    }
+
     pub(crate) fn has(&self, behaviour: crate::version::KernelBehaviour) -> bool {
         self.version.and_then(crate::version::KernelVersion::new).unwrap_or_default().has(behaviour)
     }

@@ -59,7 +59,11 @@ impl Survivors {
         const REGULAR: u32 = 0o100_000;
         let files = std::mem::take(&mut self.files);
         self.doubts.retain(|_, doubt| matches!(doubt, Doubt::Synced));
-        for synced in files.iter().filter(|file| file.is_synced) {
+        // No program can expect a file in `/run` to outlast a reboot.
+        let run = format!("{}/", crate::protocol::RUN);
+        let is_doubtful =
+            |file: &&TemporaryFile| file.is_synced && !file.path.starts_with(run.as_bytes());
+        for synced in files.iter().filter(is_doubtful) {
             let holds = |file: &&TemporaryFile| {
                 matches!(synced.path.strip_prefix(&file.path[..]), Some([] | [b'/', ..]))
             };

@@ -142,6 +142,8 @@ pub(super) enum Change<'a> {
     GroupRole(NodeId, usize, Role),
     /// The operator runs a command, and handles nothing else meanwhile.
     Blocked,
+    /// The setup has waited for some time, for the reason in this text.
+    Waiting(&'a str),
     /// The cluster has formed, and the operator is about to find out which nodes serve clients.
     SeeksServing,
     /// These nodes serve clients before the first fault.
@@ -169,6 +171,8 @@ pub(super) struct ProcessCluster<H> {
     next_contact: Option<super::action_state::ChosenContact>,
     /// Whether the steps begin before the cluster has formed.
     begins_unformed: bool,
+    /// When the simulator was last told what the setup waits for.
+    last_wait_report: Option<Instant>,
     upgrade_jobs: Vec<UpgradeJob>,
     hosted: Vec<hosted_roles::HostedRole>,
     clients: Clients,
@@ -201,6 +205,8 @@ struct GroupState {
     leader: watch::Sender<Option<NodeId>>,
     /// Whether facts have named a leader.
     has_role_facts: Arc<AtomicBool>,
+    /// Whether its followers answer reads. The first one that catches up decides.
+    followers_serve_reads: Arc<std::sync::OnceLock<bool>>,
     /// Number of leaders so far.
     term: u64,
     /// Chooses and promotes the next leader.
@@ -330,6 +336,7 @@ where
             workload,
             state: ClusterState::new(schedule),
             groups: system.groups.iter().map(|_| GroupState::default()).collect(),
+            last_wait_report: None,
             last_change: watch::Sender::new(Instant::now()),
             actions_begun: 0,
             next_contact: None,
@@ -574,6 +581,7 @@ where
             leader: self.group_of(node).leader.subscribe(),
             last_change: self.last_change.subscribe(),
             has_role_facts: Arc::clone(&self.groups[group].has_role_facts),
+            followers_serve_reads: Arc::clone(&self.groups[group].followers_serve_reads),
             timeout: self.state.timing.client_timeout,
             kernel: self.hosts.kernel(),
             system: Arc::clone(&self.system),

@@ -186,6 +186,8 @@ pub(in crate::processes) enum Notice {
     },
     /// The answer of a node to [`Order::ListMembers`], if it has given one.
     Members(u32, Vec<String>),
+    /// The setup has waited for some time, for the reason in this text.
+    Waiting(String),
     /// The cluster serves clients.
     Formed,
     /// Up to here, the run that finds the serving nodes is like the set-up of any other.

@@ -150,7 +150,9 @@ impl Simulated {
             names: self.system.host_names(self.system.nodes, None, self.kernel),
             addresses: self.system.addresses(None, self.kernel),
             date: *self.date.get_or_init(|| self.system.start_date(self.kernel)),
-            private_folders: vec!["/tmp".into(), "/var/tmp".into()],
+            private_folders: Boot::usual_private_folders(
+                self.kernel.has(KernelBehaviour::OwnRunDirectory),
+            ),
             shares_loopback: self.system.network == NetworkKind::Proxy,
             limits: Limits { busy: BUSY_MAX.as_nanos() as u64, ..Limits::default() },
             version: Some(self.kernel.number()),

@@ -68,8 +68,8 @@ struct Counts {
 pub(super) struct Traffic {
     nodes: u32,
     has_client: bool,
-    /// Whether a node was seen to listen for connections.
-    pub has_listener: bool,
+    /// The names of the nodes that were seen to listen for connections.
+    pub listeners: BTreeSet<String>,
     connections: BTreeMap<ConnectionId, Connection>,
     closed: VecDeque<ConnectionId>,
     /// The tests that are opening a connection, by its port.
@@ -314,9 +314,13 @@ impl Traffic {
             account.add(Topic::Host, &without_secrets(host), &Entry::once(true));
         }
         // Tests cannot be expected to reach a system in which nothing listens.
-        if (self.has_listener || !reached.is_empty()) && !is_smoke_test {
+        if !(self.listeners.is_empty() && reached.is_empty()) && !is_smoke_test {
             for node in (1..=self.nodes).map(NodeId) {
-                account.add(Topic::Service, &name_of(node), &Entry::once(used.contains(&node)));
+                let (name, is_used) = (name_of(node), used.contains(&node));
+                // A worker without a port cannot get a request.
+                if is_used || self.listeners.contains(&name) {
+                    account.add(Topic::Service, &name, &Entry::once(is_used));
+                }
             }
             for (job, name) in tests {
                 let mut requests = reached.remove(&job).unwrap_or_default();

@@ -10,6 +10,7 @@ mod mixed;
 mod patterns;
 pub(super) mod stream;
 
+pub(super) use jepsen::own_requests;
 pub use json_spec::JsonSpec;
 
 use super::system::{Promise, Topology};

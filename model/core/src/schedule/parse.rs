@@ -460,7 +460,7 @@ mod tests {
         let parse = |text: &str| text.parse::<Schedule<schism_history::spec::kv::Op>>();
         let header = |text: &str| parse(text).map(|schedule| schedule.header());
         assert_eq!(header("nodes 1 version 2").as_deref(), Ok("nodes 1  quiet  kernel 2"));
-        assert_eq!(header("nodes 1 Version 4").as_deref(), Ok("nodes 1  quiet  version 4"));
+        assert_eq!(header("nodes 1 Version 5").as_deref(), Ok("nodes 1  quiet  version 5"));
         for (text, error) in [
             ("nodes 1 version 99", "version 99 needs a later release"),
             ("nodes 1 version 0", "expected a version from 1"),

@@ -3,11 +3,12 @@
 
 use super::{SavedFailure, fields, parse_failure};
 use crate::identity::{FaultKinds, Identity, digest_of_headline, lacks_test_name, message_digest};
-use schism_core::kernel_version::KernelVersion;
 use schism_history::verdict::{Failure, Violation, message_pattern};
 
 /// The comment with a [`message_digest`].
 const MESSAGE: &str = "message";
+/// The first format of schedules in which the name of a failure has its detail.
+const DETAILED_FORMAT: u32 = 7;
 
 /// The line of a file that records a [`message_digest`], with its line break; empty for `None`.
 #[must_use]
@@ -91,7 +92,8 @@ impl SavedFailure {
         if name.detail().is_none() {
             return saved.detail().is_none() || !saved.is_about_progress();
         }
-        if saved.detail().is_some() || self.kernel() == Ok(KernelVersion::LATEST) {
+        let has_detailed_names = self.kernel().is_ok_and(|it| it.format() >= DETAILED_FORMAT);
+        if saved.detail().is_some() || has_detailed_names {
             return false;
         }
         // All segmentation faults had one name.

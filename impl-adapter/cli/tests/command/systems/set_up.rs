@@ -179,6 +179,77 @@ fn no_message_and_no_file_has_a_password() {
     }
 }
 
+/// The client of a counter that has no `put`. It refuses all requests to the node in its second argument.
+const COUNTER_CLIENT: &str = r#"while read -r request; do
+  case $request in
+    *'"add"'*) answer='{"ok":null}' ;;
+    *'"count"'*) answer='{"ok":1}' ;;
+    *) answer='{"refused":true,"error":"unknown command"}' ;;
+  esac
+  [ $1 != $2 ] || answer='{"refused":true,"error":"go away"}'
+  echo "$answer"
+done"#;
+
+fn counter(nodes: u32, refusing_node: u32, keys: &str) -> Target {
+    let keys = format!(
+        "nodes = {nodes}\nstart = 'sleep 9999'\nready = 'true'\nworkload = 'counter'\npromise = 'recovers'
+         client = '{{here}}/client {{id}} {refusing_node}'\n{keys}"
+    );
+    let target = Target::new(&keys, &[("client", COUNTER_CLIENT)]);
+    target.write("steps", &format!("nodes {nodes} quiet version 5; @0ms c0 -> n1 add k1 1"));
+    target
+}
+
+#[test]
+fn the_setup_and_catching_up_need_only_the_operations_of_the_workload() {
+    const FAILOVER: &str =
+        "promote = 'true'\nfollow = 'true'\nstart-timeout = '4s'\ntime = 'virtual'";
+    counter(1, 0, "").expect(REPLAY, 0, "passed");
+    counter(2, 0, FAILOVER).expect(REPLAY, 0, "passed");
+    counter(2, 2, &format!("{FAILOVER}\nrequests = 'leader'")).expect(REPLAY, 0, "passed");
+    counter(2, 2, FAILOVER).expect(REPLAY, 2, "n2 was not ready");
+}
+
+#[test]
+fn a_repeated_refusal_is_not_tried_on_real_processes() {
+    let report =
+        counter(1, 1, "").expect(REPLAY, 2, "go away. The nodes kept refusing that request");
+    assert!(!report.contains("the same with real processes"), "{report}");
+    assert!(report.contains("docs target-files"), "{report}");
+}
+
+#[test]
+fn a_failing_setup_command_is_repeated_with_backoff() {
+    let keys = format!(
+        "{IDLE_NODE}\nsetup = '{{here}}/setup'\nhealth = '{{here}}/health'\nstart-timeout = '15s'"
+    );
+    let setup = "echo >>attempts; [ -e begun ] || date +%s >begun; [ $(date +%s) -ge $(($(cat begun) + 10)) ]";
+    let target = idle(&keys, &[("setup", setup), ("health", "[ $(wc -l <attempts) -le 50 ]")]);
+    target.write("steps", "nodes 1 quiet version 5");
+    target.expect(&format!("{REPLAY} --time virtual"), 0, "passed");
+}
+
+#[test]
+fn each_node_has_its_own_run_directory_until_a_reboot() {
+    let node = "set -e; mkdir /run/schism-test; set -C; echo $$ >/run/lock/schism-test; sleep 9999";
+    let target = idle("nodes = 2\ntests = 'tests'\nstart = '{here}/node'", &[("node", node)]);
+    let steps =
+        |fault| format!("nodes 2 quiet version 5 survives crashes power-loss; @1s {fault} n1");
+    target.replay(&steps("power-loss"), 0, "passed");
+    target.replay(&steps("crash"), 1, "File exists");
+}
+
+#[test]
+fn removing_a_file_that_a_reboot_may_have_kept_is_not_reading_it() {
+    const STEPS: &str = "nodes 1 quiet version 5 survives power-loss; @1s power-loss n1";
+    for (command, code, text) in [("rm -f", 0, "passed"), ("! test -e", 3, "held synced data")] {
+        let node =
+            format!("{command} /tmp/scratch; echo a >/tmp/scratch; sync /tmp/scratch; sleep 9999");
+        let keys = "nodes = 1\ntests = 'tests'\ntime = 'virtual'\nstart = '{here}/node'";
+        idle(keys, &[("node", &node)]).replay(STEPS, code, text);
+    }
+}
+
 #[test]
 #[ignore = "takes some seconds"]
 fn a_real_set_up_says_at_once_for_what_it_waits() {

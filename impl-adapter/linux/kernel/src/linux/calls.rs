@@ -54,6 +54,9 @@ const EMPTY: AtFlags = AtFlags::EMPTY_PATH;
 
 impl Kernel {
     pub(super) fn dispatch(&mut self, call: &Call) -> CallResult<u64> {
+        if !matches!(call.number, SYS_unlink | SYS_unlinkat) {
+            self.verify_last_status();
+        }
         // Programs take another path with these calls, so failures of the first version need them to be missing.
         match call.number {
             SYS_openat2 if !self.boot.has(KernelBehaviour::SpliceAndOpenat2) => {

@@ -83,6 +83,8 @@ pub(super) struct Thread {
     /// See [`Kernel::origin`].
     pub origin: Option<[u64; 2]>,
     pub pace: Pace,
+    /// The file whose status its last call has asked for, if a real machine may have it in another state.
+    pub doubtful_path: Option<Vec<u8>>,
     pub activity: Activity,
     /// The sync for which the current call waits.
     pub sync: Option<RunningSync>,
@@ -119,6 +121,7 @@ impl Thread {
             spin_time: 0,
             origin: None,
             pace: Pace::default(),
+            doubtful_path: None,
             activity: Activity::default(),
             sync: None,
             is_spared: false,

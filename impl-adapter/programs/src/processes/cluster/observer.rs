@@ -1,24 +1,23 @@
 //! Watches a node from its start on: finds out when it is ready, and then whether it leads.
 
+mod catch_up;
 mod check;
 
 use super::super::client::{Clients, Connection, Leadership};
 use super::reader::Reader;
-use super::{ClusterEvent, FIRST_OWN_KEY, READY_POLL, listens};
+use super::{ClusterEvent, READY_POLL, listens};
 use crate::processes::shell::Shell;
 use crate::processes::system::{NodeSpec, Topology};
 pub(super) use check::Check;
 use schism::NodeId;
-use schism::history::Outcome;
 use schism::kernel_version::{KernelBehaviour, KernelVersion};
-use schism::spec::kv::{Answer, Get, Op, Put, PutGet};
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 /// Longest time between two questions whether a node is ready.
 const READY_POLL_MAX: Duration = Duration::from_millis(250);
@@ -48,6 +47,8 @@ pub(super) struct Observer {
     pub last_change: watch::Receiver<Instant>,
     /// Whether facts have named a leader, and so replace the questions.
     pub has_role_facts: Arc<AtomicBool>,
+    /// Whether the followers of the group answer reads, once that is known.
+    pub followers_serve_reads: Arc<OnceLock<bool>>,
     pub timeout: Duration,
     /// Saved failures depend on the times at which their version asked.
     pub kernel: KernelVersion,
@@ -185,51 +186,5 @@ impl Observer {
     fn report(&self, obstacle: String) {
         // Ignore errors: the receiver is only gone when the cluster ends.
         let _ = self.sender.send(ClusterEvent::NotReady(self.node, obstacle));
-    }
-
-    /// Waits until a write at the leader has reached this node. Some systems report that they follow
-    /// long before they do.
-    async fn catch_up(&self) {
-        for value in 1.. {
-            let leader = *self.leader.borrow();
-            match leader {
-                Some(leader) if leader == self.node => return,
-                Some(leader) => {
-                    let value = u64::from(self.incarnation) * 1_000_000 + value;
-                    // The write may have no answer if it waits for this very node.
-                    self.request(leader, Put(self.catch_up_key(), value)).await;
-                    if self.has_value(value).await {
-                        return;
-                    }
-                }
-                None => sleep(READY_POLL).await,
-            }
-        }
-    }
-
-    /// Every node has a key of its own, so that several can catch up at once.
-    fn catch_up_key(&self) -> u64 {
-        FIRST_OWN_KEY + u64::from(self.node.0)
-    }
-
-    /// Whether this node gets the value within a client's patience.
-    async fn has_value(&self, value: u64) -> bool {
-        let deadline = Instant::now() + self.timeout;
-        while Instant::now() < deadline {
-            let answer = self.request(self.node, Get(self.catch_up_key())).await;
-            if answer == Outcome::Ok(Answer(Some(value))) {
-                return true;
-            }
-            sleep(READY_POLL).await;
-        }
-        false
-    }
-
-    async fn request(&self, node: NodeId, op: Op) -> Outcome<Answer> {
-        let reply = self.clients.request::<PutGet>(node, None, &op).await;
-        if let Some(problem) = reply.problem {
-            self.report(format!("{op} at {node}: {problem}"));
-        }
-        reply.outcome
     }
 }

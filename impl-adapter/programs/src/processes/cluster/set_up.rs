@@ -1,14 +1,16 @@
 //! Forms a new cluster, and shows that it takes a write and answers a read before any fault. An error
 //! here is a mistake in the target file, not a failure of the system.
 
-use super::{FIRST_OWN_KEY, Hosts, ProcessCluster, READY_POLL, listens};
-use crate::processes::client::Problem;
+use super::{Change, FIRST_OWN_KEY, Hosts, ProcessCluster, READY_POLL, listens};
+use crate::processes::client::{Connection, Problem, Reply};
 use crate::processes::command_result::is_cut_short;
 use crate::processes::operator_protocol::Place;
 use crate::processes::system::{QUIET_WAIT, Role};
-use crate::processes::workload::ClientOp;
+use crate::processes::workload::{ClientOp, own_requests};
 use schism::NodeId;
 use schism::any_node::AnyNode;
+use schism::check::internal::REFUSED_SET_UP;
+use schism::history::Outcome;
 use schism::kernel_version::KernelBehaviour;
 use schism::spec::kv::{Get, PutGet};
 use schism::spec::workload::Op;
@@ -23,7 +25,12 @@ use tokio::time::Instant;
 const MISTAKE_MAX: Duration = Duration::from_secs(1);
 /// If a node serves clients and `ready` still fails after one part in this many of the start timeout,
 /// `ready` is wrong.
-const READY_PARTS: u32 = 4;
+pub(super) const READY_PARTS: u32 = 4;
+/// For how long a failing `setup` command and a failing request are repeated at once. Elections take some seconds.
+const EAGER_COMMANDS: Duration = Duration::from_secs(1);
+const EAGER_REQUESTS: Duration = Duration::from_secs(5);
+/// The longest pause between later attempts.
+const BACKOFF_MAX: Duration = Duration::from_secs(2);
 
 /// A role may become healthy only when others run that it does not wait for. So with health checks, the roles start
 /// first that wait for the fewest stages.
@@ -155,11 +162,28 @@ where
         result.map(drop).map_err(in_job)
     }
 
-    /// Says for what a real set-up has waited for some time. In virtual time, the harness does that.
-    fn report_wait(&self, began: Instant, node: NodeId, what: &str) {
-        if !H::IS_SIMULATED && began.elapsed() >= QUIET_WAIT && !self.hosts.has_formed_before() {
-            self.system.report_slow_set_up(|| format!("{what}. {}", self.hosts.last_output(node)));
+    /// Says for what the setup has waited for some time. In virtual time, the harness prints that.
+    fn report_wait(&mut self, began: Instant, node: NodeId, what: &str) {
+        if began.elapsed() < QUIET_WAIT || self.hosts.has_formed_before() {
+            return;
         }
+        if !H::IS_SIMULATED {
+            self.system.report_slow_set_up(|| format!("{what}. {}", self.hosts.last_output(node)));
+        } else if self.hosts.kernel().has(KernelBehaviour::SetupBackoff)
+            && self.last_wait_report.is_none_or(|last| last.elapsed() >= QUIET_WAIT)
+        {
+            self.last_wait_report = Some(Instant::now());
+            self.hosts.publish(Change::Waiting(what));
+        }
+    }
+
+    /// Pauses after a failed attempt of a stage. After the time `eager`, the pauses grow.
+    async fn back_off(&mut self, began: Instant, eager: Duration) -> Result<()> {
+        let waited = began.elapsed();
+        let grows = waited >= eager && self.hosts.kernel().has(KernelBehaviour::SetupBackoff);
+        let left = self.system.start_timeout.saturating_sub(waited);
+        let pause = if grows { (waited / 2).min(BACKOFF_MAX).min(left) } else { Duration::ZERO };
+        run_for(self, pause.max(PROBE_PAUSE)).await
     }
 
     /// Waits until the nodes of a role are ready.
@@ -221,7 +245,7 @@ where
         let words = self.fill(setup, node);
         while let Err(error) = self.hosts.shell(node).run(&words).await {
             self.retry(began, node, "`setup` did not succeed", &error.to_string()).await?;
-            run_for(self, PROBE_PAUSE).await?;
+            self.back_off(began, EAGER_COMMANDS).await?;
         }
         Ok(())
     }
@@ -251,40 +275,66 @@ where
         Ok(())
     }
 
+    /// Sends a request of the setup. If it fails, the workload's own operation is tried in its place. Returns the text of
+    /// the last request, and its reply.
+    async fn send_for_set_up(
+        &self,
+        (node, mut kept): (NodeId, Option<Connection>),
+        op: &ClientOp,
+        own: Option<&ClientOp>,
+    ) -> (String, Reply<()>) {
+        if let ClientOp::Delete(key) = *op {
+            // Each attempt needs a value, since an earlier one may have taken effect.
+            let put = ClientOp::BuiltIn(Op::Put(key, 1));
+            kept = self.clients.send(node, kept, &put).await.connection;
+        }
+        let reply = self.clients.send(node, kept, op).await;
+        match own.filter(|_| reply.problem.is_some()) {
+            Some(own) => (own.to_string(), self.clients.send(node, reply.connection, own).await),
+            None => (op.to_string(), reply),
+        }
+    }
+
     /// Tries one node after the other, until each of the workload's setup requests has succeeded.
     pub(super) async fn write_and_read(&mut self, key: u64) -> Result<()> {
         let (began, mut turn, mut connection) = (Instant::now(), 0, None);
+        let own = own_requests(&self.system, key, 1)
+            .filter(|_| self.hosts.kernel().has(KernelBehaviour::OwnSetupRequests));
+        let own = own.map(|(write, read)| [write.clone(), read.unwrap_or(write)]);
+        let mut own = own.into_iter().flatten().map(ClientOp::BuiltIn);
         for (op, what) in (self.workload.set_up_requests)(&self.system, key) {
-            let what = format!("before any fault, no {what} succeeded");
-            let mut mistaken_since = None;
+            let (what, own) = (format!("before any fault, no {what} succeeded"), own.next());
+            let (mut mistaken_since, mut refused_since) = (None, None);
             loop {
                 let in_turn = NodeId::from_index(turn % self.nodes.len());
-                let (node, mut kept) =
+                let (node, kept) =
                     connection.take().unwrap_or((self.server(turn).unwrap_or(in_turn), None));
-                if let ClientOp::Delete(key) = op {
-                    // Each attempt needs a value, since an earlier one may have taken effect.
-                    let put = ClientOp::BuiltIn(Op::Put(key, 1));
-                    kept = self.clients.send(node, kept, &put).await.connection;
-                }
-                let reply = self.clients.send(node, kept, &op).await;
-                let Some(problem) = reply.problem else {
+                let (sent, reply) = self.send_for_set_up((node, kept), &op, own.as_ref()).await;
+                let Some(problem) = &reply.problem else {
                     connection = Some((node, reply.connection));
                     break;
                 };
-                let why = match &problem {
+                let mut why = match problem {
                     Problem::Garbage(bytes) => {
-                        format!("{op} at {node} returned `{bytes}` instead of 1")
+                        format!("{sent} at {node} returned `{bytes}` instead of 1")
                     }
-                    _ => format!("{op} at {node}: {problem}"),
+                    _ => format!("{sent} at {node}: {problem}"),
                 };
                 if matches!(problem, Problem::Error(_) | Problem::Migrating(_)) {
                     mistaken_since = None;
                 } else if mistaken_since.get_or_insert_with(Instant::now).elapsed() >= MISTAKE_MAX {
                     return Err(Error::other(format!("{what}: {why}")));
                 }
+                if reply.outcome != Outcome::Refused || reply.connection.is_none() {
+                    refused_since = None;
+                } else if refused_since.get_or_insert_with(Instant::now).elapsed()
+                    >= self.system.start_timeout / 2
+                {
+                    why = format!("{why}. {REFUSED_SET_UP}; check `client` and `workload`");
+                }
                 turn += 1;
                 self.retry(began, node, &what, &why).await?;
-                run_for(self, PROBE_PAUSE).await?;
+                self.back_off(began, EAGER_REQUESTS).await?;
             }
         }
         Ok(())

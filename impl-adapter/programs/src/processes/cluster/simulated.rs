@@ -179,6 +179,7 @@ impl Hosts for SimulatedHosts {
                 let (life, role) = (self.machines[node.index()].life, (role.leads(), role.term));
                 Notice::GroupRole { node: node.0, life, group, role }.send();
             }
+            Change::Waiting(text) => Notice::Waiting(text.to_owned()).send(),
             Change::SeeksServing => Notice::SeeksServing.send(),
             Change::Serving(nodes) => Notice::Serving(nodes.iter().map(|it| it.0).collect()).send(),
             Change::Action(name, error) => {

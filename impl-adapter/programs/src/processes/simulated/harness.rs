@@ -75,6 +75,8 @@ pub(super) struct SystemHarness {
     observations: Rc<Observations>,
     /// Measures the real time since the last look for a slow set-up. It decides only what is printed.
     last_look: RefCell<Stopwatch>,
+    /// The latest reason why the setup waits; empty if it has not waited for long.
+    awaited: RefCell<String>,
     /// The nodes whose next lives have the keys of `upgraded`.
     upgraded: RefCell<BTreeSet<NodeId>>,
     state: RefCell<State>,
@@ -232,6 +234,7 @@ impl SystemHarness {
             decodes_requests: system.system.is_application() || traffic::names_request(schedule),
             fault_steps: traffic::fault_steps(schedule),
             last_look: RefCell::new(Stopwatch::start()),
+            awaited: RefCell::default(),
             upgraded: RefCell::default(),
             state: RefCell::new(State {
                 machines: vec![MachineState::Running(0); schedule.nodes as usize],
@@ -476,6 +479,7 @@ impl SystemHarness {
                     self.give_up(run, &reason);
                 }
             }
+            Notice::Waiting(text) => _ = self.awaited.replace(crate::printable(&text)),
             Notice::SeeksServing => self.mark_nodes(run),
             Notice::Serving(nodes) => {
                 self.serving.replace(Some(nodes));
@@ -854,7 +858,7 @@ impl Operator<Server> for SystemHarness {
             return run.end(End::Unreliable { reason: "it was stopped".to_owned() });
         }
         self.report_slow_set_up(run);
-        crate::slow_trials::poll();
+        crate::slow_trials::poll_at(|| self.describe_stage(run));
         self.judge_defects(run);
         self.deliver(run);
         self.watch_nodes(run);

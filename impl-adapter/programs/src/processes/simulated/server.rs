@@ -585,7 +585,9 @@ impl Node for Server {
 
     fn survey_machine(&mut self, scope: SurveyScope) -> Option<Survey> {
         let survey = self.machine.survey(scope)?;
-        self.jobs.observations.traffic.borrow_mut().has_listener |= survey.listens;
+        if survey.listens {
+            self.jobs.observations.traffic.borrow_mut().listeners.insert(self.jobs.name.clone());
+        }
         Some(survey)
     }
 

@@ -7,12 +7,34 @@ use schism::Spec;
 use schism::check::{Check, External};
 use schism::seed::Draws;
 use schism::spec::kv::PutGet;
-use schism::spec::workload::{AnyWorkload, Op, Ret, Workload as Kind};
+use schism::spec::workload::{Access, AnyWorkload, Op, Ret, Workload as Kind};
 use schism_real_time::runner::quiesce::FIRST_PROBE;
 use serde_json::{Value, json};
 
 fn kind_of(system: &Topology) -> Kind {
     system.workload.expect("`mismatch` refuses a target file without a workload")
+}
+
+/// A write of the workload that changes only this key, and the read that shows it, if there is one. They stand in for
+/// `put` and `get` if a client command lacks those. A bank has no such write, so it reads twice.
+pub(in crate::processes) fn own_requests(
+    system: &Topology,
+    key: u64,
+    value: i64,
+) -> Option<(Op, Option<Op>)> {
+    system.client.command()?;
+    let write = match system.workload? {
+        Kind::ListAppend => Op::Txn(vec![Access::Append(key, value)]),
+        Kind::RwRegister | Kind::LongFork => Op::Txn(vec![Access::Write(key, value)]),
+        Kind::Set => Op::Insert(key, value),
+        Kind::Counter => Op::Add(key, 1),
+        Kind::Bank => Op::Balances,
+        Kind::Lock => Op::Release(key),
+        Kind::UniqueIds => Op::NewId,
+        _ => return None,
+    };
+    let read = AnyWorkload::read_back(&write);
+    Some((write, read))
 }
 
 impl Workload for AnyWorkload {

@@ -96,6 +96,9 @@ impl RunnerChoice {
         match self.real.validate(&Nemesis::NONE) {
             Err(_) if self.preferred_time == Some(TimeKind::Virtual) => Err(obstacle.clone()),
             Err(_) if found.is_in_set_up => Err(obstacle.clone()),
+            _ if found.is_in_set_up && obstacle.to_string().contains(REFUSED_SET_UP) => {
+                Err(Error::new(format!("{obstacle}\n`--time real` tries real processes instead")))
+            }
             Err(error) if error != *obstacle => {
                 Err(Error::new(format!("{error}\nIt needs real time: {obstacle}")))
             }
@@ -505,6 +508,9 @@ const NODES_MAX: u32 = 250;
 /// The start of the reason why a run has no verdict, if its programs did not form a cluster.
 #[doc(hidden)]
 pub const FAILED_SET_UP: &str = "the set-up failed: ";
+/// A sentence in that reason, if the programs ran and answered. Real processes would only repeat their answers.
+#[doc(hidden)]
+pub const REFUSED_SET_UP: &str = "The nodes kept refusing that request";
 
 /// Whether the text of a schedule has a step `available`, whose probes depend on the version.
 fn has_available_step(text: &str) -> bool {

@@ -28,9 +28,12 @@ pub(super) const TESTS: [(&str, &str); 2] =
 #[ignore = "needs python3"]
 fn a_pass_counts_responses_and_needs_one_that_is_no_server_error() {
     let steps = format!("{HEADER}\n@0ms run parallel_driver_order");
-    let counts = "responses api: 200 ×1 · bank: 200 ×1, 201 ×1 caution no request went to idle";
+    let counts = "responses api: 200 ×1 · bank: 200 ×1, 201 ×1";
     let log = shop("bank", &TESTS).replay(&steps, 0, counts);
     assert!(log.contains("api n1 ◀─ tests POST /orders order-"), "{log}");
+    assert!(!log.contains("no request went to"), "`idle` has no port: {log}");
+    let only_bank = [("tests/parallel_driver_order", CHARGED_ONCE)];
+    shop("bank", &only_bank).replay(&steps, 0, "no request went to api");
 
     let silent = shop("bank", &TESTS[..1]);
     silent.write("payments.py", &include_str!("payments.py").replace("peer.sendall", "len"));

@@ -338,7 +338,7 @@ impl Kernel {
     pub(super) fn status_of(&mut self, place: &Place) -> CallResult<Status> {
         let id = match &place.location {
             Location::Own(_) => {
-                self.verify_known(&place.path);
+                self.note_doubtful_status(&place.path);
                 return Ok(self.real_status(&rustix::fs::lstat(place.real())?, true));
             }
             Location::Host => {

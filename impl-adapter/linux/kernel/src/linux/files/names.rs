@@ -239,6 +239,9 @@ impl Kernel {
             Some(_) => return fail(libc::ENOTEMPTY),
             None => {}
         }
+        if !removes_directory {
+            self.files.doubts.remove(&place.path);
+        }
         self.remove_name(&place, removes_directory)
     }
 

@@ -264,6 +264,22 @@ impl Kernel {
         }
     }
 
+    /// Like [`Kernel::verify_known`], but waits for the thread's next call: `rm -f` asks for a status first.
+    pub(super) fn note_doubtful_status(&mut self, path: &[u8]) {
+        if self.files.doubts.contains_key(path) {
+            self.verify_last_status();
+            self.threads.current().doubtful_path = Some(path.to_vec());
+        }
+    }
+
+    /// Leaves the run without a verdict if the thread's last call has asked for the status of a doubtful file, and that
+    /// file has not been removed since.
+    pub(crate) fn verify_last_status(&mut self) {
+        if let Some(path) = self.threads.current().doubtful_path.take() {
+            self.verify_known(&path);
+        }
+    }
+
     /// Reports once that a program depends on the content or the existence of a file, if that is a temporary one.
     pub(super) fn note_use(&mut self, id: ObjectId) {
         let is_reported = !self.descriptors.is_spared && self.boot.has(KernelBehaviour::Reboots);

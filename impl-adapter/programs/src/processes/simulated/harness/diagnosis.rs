@@ -50,6 +50,18 @@ impl SystemHarness {
         Ok(explain_failed_set_up(&self.system.system, folder.path(), &error).to_string())
     }
 
+    /// The simulated time, and the reason why the setup waits if it does.
+    pub(super) fn describe_stage(&self, run: &ServerRun<'_, '_>) -> String {
+        let is_forming = self.state.borrow().progress == Progress::Forming;
+        let (time, awaited) = (self.uptime(run).as_secs_f64(), self.awaited.borrow());
+        let stage = match (is_forming, awaited.is_empty()) {
+            (false, _) => "the cluster has formed".to_owned(),
+            (true, true) => "the nodes are starting".to_owned(),
+            (true, false) => self.with_real_paths(awaited.clone()),
+        };
+        self.system.system.without_secrets(format!("at {time:.1} s of simulated time, {stage}"))
+    }
+
     /// Names a node that is not ready and has printed an error, if the set-up is slow in both kinds of time.
     pub(super) fn report_slow_set_up(&self, run: &ServerRun<'_, '_>) {
         if self.state.borrow().progress != Progress::Forming
@@ -68,6 +80,8 @@ impl SystemHarness {
             let output = self.with_real_paths(self.last_output(node));
             system
                 .report_slow_set_up(|| format!("{} is not ready. {output}", system.name_of(node)));
+        } else if !self.awaited.borrow().is_empty() {
+            self.system.system.report_slow_set_up(|| self.describe_stage(run));
         }
     }
 
