@@ -161,10 +161,11 @@ tokio = { version = "1", features = ["full"] }
     },
     Start {
         name: "kubernetes",
-        summary: "Jobs that search in eight pods and join the results",
-        files: files!("kubernetes/": "schism-search.yaml", "schism-report.yaml"),
+        summary: "a CronJob that searches in eight pods each night, and its image",
+        files: files!("kubernetes/": "schism.Dockerfile", "schism-volume.yaml",
+            "schism-search.yaml"),
         package: None,
-        next: "kubectl apply -f schism-search.yaml",
+        next: "kubectl apply -f schism-volume.yaml -f schism-search.yaml",
     },
     Start {
         name: "skill",
@@ -225,6 +226,10 @@ pub(crate) fn init(
     }
     if start.name == "github" && args.from.is_none() {
         let text = "set the repository variable SCHISM_GIT to the git address of Schism";
+        console.print(&format!("  first     {text}"))?;
+    }
+    if start.name == "kubernetes" {
+        let text = "build and push schism.Dockerfile, and name the image in schism-search.yaml";
         console.print(&format!("  first     {text}"))?;
     }
     console.print(&format!("  next      {}", start.next_step(&folder, program)))?;

@@ -159,7 +159,8 @@ fn block_after(yaml: &str, mark: &str) -> String {
     let (_, rest) = yaml.split_once(mark).expect("it has the mark");
     let (_, rest) = rest.split_once("|\n").expect("a block follows");
     let indent = " ".repeat(rest.len() - rest.trim_start().len());
-    rest.lines().map_while(|line| Some(format!("{}\n", line.strip_prefix(&indent)?))).collect()
+    let lines = rest.lines().filter(|line| !line.is_empty());
+    lines.map_while(|line| Some(format!("{}\n", line.strip_prefix(&indent)?))).collect()
 }
 
 #[test]
@@ -239,18 +240,24 @@ fn soak_the_workflow_downloads_a_release_and_compiles_other_commits() {
 }
 
 #[test]
-fn the_commands_of_the_jobs_join_three_shards() {
+fn the_pods_of_the_cron_job_keep_only_a_complete_report() {
     let folder = Folder::new("kubernetes");
-    init(&folder, &format!("kubernetes {SEARCH}"));
-    let [search, report] = ["search", "report"]
-        .map(|job| block_after(&read(&folder, &format!("schism-{job}.yaml")), "args:"));
-    for index in 0..3 {
-        let variables = format!("RESULTS=$PWD SHARDS=3 JOB_UID=6f1c JOB_COMPLETION_INDEX={index}");
-        expect(&folder, &format!("{variables}; mkdir {index}; cd {index}\n{search}"), 1, "FAILED");
-    }
-    let output =
-        expect(&folder, &format!("RESULTS=$PWD\n{report}"), 1, "  shards    all 3 of seed ");
-    assert!(output.contains("total: FAILED, 1 failure in 3 runs\n"), "{output}");
+    let next = init(&folder, &format!("kubernetes {SEARCH}"));
+    assert_eq!(next, "kubectl apply -f schism-volume.yaml -f schism-search.yaml");
+    let script = block_after(&read(&folder, "schism-search.yaml"), "args:");
+    let pod = |index: u32| {
+        let job = "RESULTS=$PWD SHARDS=2 WAIT_SECONDS=0 JOB_NAME=night JOB_UID=6f1c";
+        format!("{job} JOB_COMPLETION_INDEX={index}; mkdir -p {index}; cd {index}\n{script}")
+    };
+    expect(&folder, &pod(0), 1, "FAILED");
+    expect(&folder, &pod(2), 1, "\nINCOMPLETE: ");
+    assert!(!folder.0.join("report.json").exists());
+    expect(&folder, &pod(1), 1, "FAILED");
+    let output = expect(&folder, &pod(2), 1, "  shards    all 2 of seed ");
+    assert!(output.contains("total: FAILED, 1 failure in 2 runs\n"), "{output}");
+    assert!(!output.contains("INCOMPLETE"), "{output}");
+    let night = r#"cd "$(cat latest)"; cmp report.json ../../report.json; ls regressions/*/*"#;
+    expect(&folder, night, 0, ".schedule");
 }
 
 #[test]
