@@ -19,7 +19,7 @@ use schism::{
 use schism_test_scale::cases;
 use std::time::Duration;
 
-const PAGE: &str = include_str!("../../docs/howto/check-a-crdt.md");
+const PAGE: &str = include_str!("../../docs/howto/check-your-own-system.md");
 const FAST: Duration = Duration::from_millis(200);
 const LOST: &str = "lost acknowledged write";
 const DIFFER: &str = "the nodes differ";
@@ -39,14 +39,11 @@ fn assert_passes(check: Check<Replica>, cases: u64) {
 
 #[test]
 fn the_page_shows_parts_of_the_files_that_run() {
-    let files = concat!(
-        include_str!("../../docs/howto/crdt/map.rs"),
-        include_str!("../../docs/howto/crdt/map.toml"),
-        include_str!("eventual.rs")
-    );
-    let blocks =
-        PAGE.split("```").filter_map(|it| it.strip_prefix("rust\n").or(it.strip_prefix("toml\n")));
-    assert_eq!(Vec::from_iter(blocks.map(|block| files.contains(block.trim()))), [true; 4]);
+    let files = concat!(include_str!("../../docs/howto/crdt/map.rs"), include_str!("eventual.rs"));
+    let section = PAGE.split("\n## ").find(|it| it.starts_with("Check a CRDT\n"));
+    let blocks = section.expect("the page has it").split("```");
+    let blocks = blocks.filter_map(|it| it.strip_prefix("rust\n"));
+    assert_eq!(Vec::from_iter(blocks.map(|block| files.contains(block.trim()))), [true; 2]);
 }
 
 #[test]

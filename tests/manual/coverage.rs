@@ -3,7 +3,7 @@
 
 use schism_commands::Streams;
 
-const PAGE: &str = include_str!("../../docs/explanation/reference-model.md");
+const PAGE: &str = include_str!("../../model/protocols/models.md");
 
 /// Runs a search with `--coverage`, and returns the edges of the row `all`, such as `649 of 1,804`.
 fn covered_edges(target: &str) -> String {

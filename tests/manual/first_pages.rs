@@ -10,7 +10,7 @@ mod store;
 
 const README: &str = include_str!("../../README.md");
 const REPORT_PAGE: &str = include_str!("../../docs/guide/read-a-report.md");
-const QUICKSTART: &str = include_str!("../../docs/guide/quickstart.md");
+const QUICKSTART: &str = include_str!("../../docs/README.md");
 /// The beginning of each command on the page on reports.
 const COMMAND_PREFIX: &str = "cargo run -- ";
 

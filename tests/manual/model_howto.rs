@@ -1,11 +1,7 @@
 //! Compares the how-to page on models with its files. `schism-examples` runs the model.
 
-const PAGE: &str = include_str!("../../docs/howto/model-your-protocol.md");
-const FILES: &str = concat!(
-    include_str!("../../docs/howto/mirror/model.rs"),
-    include_str!("../judging/own_models.rs"),
-    include_str!("../judging/own_models/lock.rs")
-);
+const PAGE: &str = include_str!("../../docs/howto/check-your-own-model.md");
+const FILE: &str = include_str!("../../docs/howto/mirror/model.rs");
 
 /// The page's code blocks that begin with this text.
 fn blocks(kind: &str) -> Vec<&'static str> {
@@ -16,8 +12,8 @@ fn blocks(kind: &str) -> Vec<&'static str> {
 #[test]
 fn the_page_shows_parts_of_the_files_that_run() {
     let shown = blocks("```rust\n");
-    assert_eq!(shown.len(), 8);
+    assert_eq!(shown.len(), 4);
     for part in shown {
-        assert_eq!(FILES.matches(part).count(), 1, "not in the files:\n{part}");
+        assert_eq!(FILE.matches(part).count(), 1, "not in the file:\n{part}");
     }
 }

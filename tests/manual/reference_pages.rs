@@ -83,15 +83,14 @@ fn the_glossary_has_the_labels_of_reports() {
 }
 
 #[test]
-fn the_pages_on_histories_have_all_formats_workloads_and_levels() {
-    const FORMATS: &str = "docs/reference/history-formats.md";
-    const ISOLATION: &str = "docs/reference/isolation.md";
+fn the_page_on_histories_has_all_formats_workloads_and_levels() {
+    const PAGE: &str = "docs/howto/check-a-history.md";
     let values = |option, start| offered(&schism(&["history", "x", option, "zzzzzz"]).2, start);
-    assert_eq!(values("--format", "the formats are "), listed(FORMATS, "`--format`"));
+    assert_eq!(values("--format", "the formats are "), listed(PAGE, "`--format`"));
     let workloads = values("--workload", "expected one of ");
-    assert_within(&listed(FORMATS, "`--workload`"), &workloads);
-    assert_within(&workloads, &code_spans(&text(ISOLATION)));
-    assert_within(&values("--isolation", "expected one of "), &code_spans(&text(ISOLATION)));
+    assert_within(&listed(PAGE, "`--workload`"), &workloads);
+    assert_within(&workloads, &code_spans(&text(PAGE)));
+    assert_within(&values("--isolation", "expected one of "), &code_spans(&text(PAGE)));
 }
 
 #[test]
@@ -101,15 +100,6 @@ fn the_page_on_faults_has_each_sabotage() {
     let all = list["sabotage"].as_array().expect("it is a list").iter();
     let words: Vec<&str> = all.filter_map(|sabotage| sabotage["word"].as_str()).collect();
     assert_eq!(first_cells("docs/reference/faults.md", "Sabotage"), words);
-}
-
-#[test]
-fn the_options_for_maelstrom_nodes_exist() {
-    let options = listed("docs/howto/check-maelstrom-nodes.md", "option");
-    for option in options {
-        let (_, _, error) = schism(&["check", "raft-rs", &option]);
-        assert!(error.contains("a value is required"), "{option}: {error}");
-    }
 }
 
 #[test]

@@ -3,9 +3,8 @@
 
 use schism_commands::Streams;
 
-const PAGES: [(&str, &str); 3] = [
+const PAGES: [(&str, &str); 2] = [
     ("howto", include_str!("../../docs/howto/write-a-scenario.md")),
-    ("live runs", include_str!("../../docs/howto/operate-live-runs.md")),
     ("failure modes", include_str!("../../docs/reference/failure-modes.md")),
 ];
 

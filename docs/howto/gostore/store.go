@@ -1,4 +1,4 @@
-// A small key-value store on Raft, for docs/howto/report-facts.md.
+// A small key-value store on Raft, for docs/reference/facts.md.
 //
 //	store ID HOST:PORT...    (the members in the order of their ids, which begin at 1)
 //

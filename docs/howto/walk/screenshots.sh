@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Takes the screenshots in ../walk-a-counterexample.md and the README again. Needs Chromium; set CHROMIUM to its path
+# Takes the screenshots in ../debugging.md and the README again. Needs Chromium; set CHROMIUM to its path
 # if it is not called `chromium`.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
@@ -39,19 +39,6 @@ shoot "$address" 1150 failure.png
 # The state six events before the failure.
 before=$(sed 's/\(\/[0-9]*\)\{6\}$//' <<<"$failure")
 shoot "$address$before" 1150 before.png
-# The menu with more faults for n1's machine, in a healthy cluster.
-serve raft-rs
-place() { # place PATH WORDS: prints the index of the next action that begins with WORDS
-  curl -s "${address}.states$1" | grep -o "\"action\":\"$2[^}]*\"actionIndex\":[0-9]*" |
-    grep -o '[0-9]*$' | head -n 1
-}
-ask=/0/$(place /0 'ask: c0 -> n1  put')
-list=$ask/$(place "$ask" "+ more for n1's machine")
-disk=$list/$(place "$list" 'disk n1 fails its next write keeping')
-again=$disk/$(place "$disk" "+ more for n1's machine")
-shoot "$address#/steps$again" 1000 list.png
-serve raft --bug vote-forgotten
-shoot "$address" 620 model.png
 # The README's example, which one of the tests runs if this variable is set.
 kill "$server"
 server=

@@ -3,7 +3,7 @@
 #[path = "../../mirror/model.rs"]
 mod model;
 
-const PAGE: &str = include_str!("../../model-your-protocol.md");
+const PAGE: &str = include_str!("../../check-your-own-model.md");
 
 #[test]
 fn the_page_shows_the_report_on_a_server_that_answers_too_early() {

@@ -1,6 +1,6 @@
 //! Shops that take payments through a payment provider, the gateway. A customer must be charged once
 //! for each payment, whatever happens to the gateway. `add k1 5` charges 5 for order 1, and `total k1`
-//! asks what was charged. Explained in `docs/howto/test-a-dependency.md`.
+//! asks what was charged.
 
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use failsafe::backoff::{Exponential, exponential};

@@ -1,6 +1,5 @@
 //! Finds races between threads. Shuttle runs the threads in many orders, and the history checker says
-//! whether one thread alone could have given the same answers. Explained in
-//! `docs/howto/find-races.md`.
+//! whether one thread alone could have given the same answers.
 
 use crossbeam_queue::SegQueue;
 use schism_history::consistency::{self, ConsistencyFinding, ConsistencyModel};

@@ -1,4 +1,4 @@
-//! The examples of proptest-state-machine.md, and tests that they find their bugs.
+//! The examples for proptest in check-your-own-system.md, and tests that they find their bugs.
 
 use schism::check::CheckReport;
 
@@ -209,14 +209,14 @@ fn transitions_that_depend_on_the_state_run_under_faults() {
 
 #[test]
 fn the_pages_show_the_code_that_runs() {
-    let page = include_str!("../../proptest-state-machine.md");
+    let page = include_str!("../../check-your-own-system.md");
     for name in ["strategy", "responses"] {
         let (start, end) = (format!("// ANCHOR: {name}\n"), format!("// ANCHOR_END: {name}"));
         let rest = include_str!("strategies.rs").split(&start).nth(1).expect("it has the anchor");
         assert!(page.contains(rest.split(&end).next().expect("it has a part")), "{name}");
     }
     let adapter: String = include_str!("consensus.rs").split_whitespace().collect();
-    for block in include_str!("../../check-a-consensus-library.md").split("```rust\n").skip(1) {
+    for block in include_str!("../../../reference/facts.md").split("```rust\n").skip(1) {
         let code = block.split("```").next().expect("it has a part");
         assert!(adapter.contains(&code.split_whitespace().collect::<String>()), "{code}");
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 const SCHISM: &str = env!("CARGO_BIN_EXE_schism");
-const HOW_TO: &str = include_str!("../../../../docs/howto/debug-a-failure.md");
+const HOW_TO: &str = include_str!("../../../../docs/howto/debugging.md");
 /// The setup takes over a second, so the nodes' clocks differ from that of the report.
 const TARGET: &str = "survives = 'crashes partitions'\nsettle = '2s'\n[roles.app]\nnodes = 2\nhealth = 'sleep 0.1'\n";
 const HEADER: &str = "# target my.toml\n# time virtual\n";

@@ -171,12 +171,13 @@ mod unix {
     /// cannot be built.
     const HISTORY: [&str; 6] = ["raft-rs", "raft-rs", "", "raft-rs", "mutant:PM09", "mutant:PM09"];
     const FIRST_BAD: usize = 4;
-    const PAGE: &str = include_str!("../../../../docs/howto/bisect.md");
+    const PAGE: &str = include_str!("../../../../docs/howto/debugging.md");
 
     #[test]
     fn git_finds_the_commit_that_broke_it_with_the_script_of_the_page() {
         let folder = Folder::new("bisect");
-        let script = PAGE.split("```sh\n").nth(1).and_then(|rest| rest.split("```").next());
+        let script = PAGE.split("```sh\n").find(|rest| rest.starts_with("#!/bin/sh\n"));
+        let script = script.and_then(|rest| rest.split("```").next());
         let script = program(&folder, "is-it-bad", script.expect("the page has a script"));
         // A fake build, which fails if the program is empty.
         program(&folder, "bin/cargo", "#!/bin/sh\ntest -s target/release/sim\n");

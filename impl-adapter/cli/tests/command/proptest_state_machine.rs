@@ -97,7 +97,7 @@ fn a_state_machine_test_fails_if_no_case_reaches_a_condition() {
 
 #[test]
 fn the_page_shows_the_test_that_runs() {
-    const PAGE: &str = include_str!("../../../../docs/howto/proptest-state-machine.md");
+    const PAGE: &str = include_str!("../../../../docs/howto/check-your-own-system.md");
     let shown = PAGE.split("```rust\n").last().and_then(|rest| rest.split("\n```").next());
     let own = include_str!("proptest_state_machine.rs").split("\n\n// The rest").next();
     assert_eq!(shown, own);

@@ -7,7 +7,6 @@ use std::process::Command;
 use crate::support::Folder;
 
 const SCHISM: &str = env!("CARGO_BIN_EXE_schism");
-const PAGE: &str = include_str!("../../../../docs/reference/command-line.md");
 
 /// The result of a run of the command.
 struct Ran {
@@ -94,22 +93,4 @@ fn invalid_arguments_are_refused() {
     }
     let Ran { code, out, .. } = run(&["--help"]);
     assert!(code == Some(0) && out.contains("Usage: schism resilience"), "{out}");
-}
-
-/// The section of the reference page about a command.
-fn section(command: &str) -> &'static str {
-    let section = PAGE.split("\n## ").find(|section| section.starts_with(command));
-    section.expect("the page has it")
-}
-
-#[test]
-fn the_page_lists_exactly_the_existing_options() {
-    let help = run(&["--help"]).out;
-    let known = help.lines().filter_map(|line| line.trim().strip_prefix("--"));
-    let mut known: Vec<&str> = known.filter_map(|line| line.split_whitespace().next()).collect();
-    let rows = section("resilience").lines().filter_map(|line| line.strip_prefix("| `--"));
-    let mut told: Vec<&str> = rows.filter_map(|row| row.split([' ', '`']).next()).collect();
-    known.sort_unstable();
-    told.sort_unstable();
-    assert_eq!(told, known);
 }

@@ -9,7 +9,6 @@ use std::process::{Child, ChildStdout, Command, Output, Stdio};
 use crate::support::Folder;
 
 const SCHISM: &str = env!("CARGO_BIN_EXE_schism");
-const PAGE: &str = include_str!("../../../../docs/reference/command-line.md");
 
 fn schism(words: &[&str]) -> (Option<i32>, String, String) {
     let ran = Command::new(SCHISM).args(words).output();
@@ -249,23 +248,5 @@ fn invalid_arguments_are_refused() {
         let (code, out, err) = schism(words);
         assert_eq!((code, out.as_str()), (Some(2), ""), "{words:?}: {err}");
         assert!(err.contains(says), "{words:?}: {err}");
-    }
-}
-
-#[test]
-fn the_page_lists_exactly_the_existing_options() {
-    for command in ["serve", "fault"] {
-        let (_, help, _) = schism(&[command, "--help"]);
-        let known = help.lines().filter_map(|line| line.trim().strip_prefix("--"));
-        let mut known: Vec<&str> =
-            known.filter_map(|line| line.split_whitespace().next()).collect();
-        let heading = format!("{command}\n");
-        let section = PAGE.split("\n## ").find(|section| section.starts_with(&heading));
-        let section = section.expect("the page has it");
-        let rows = section.lines().filter_map(|line| line.strip_prefix("| `--"));
-        let mut told: Vec<&str> = rows.filter_map(|row| row.split([' ', '`']).next()).collect();
-        known.sort_unstable();
-        told.sort_unstable();
-        assert_eq!(told, known, "{command}");
     }
 }

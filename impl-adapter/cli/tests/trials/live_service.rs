@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-const PAGE: &str = include_str!("../../../../docs/howto/test-your-service.md");
+const PAGE: &str = include_str!("../../../real-time/real-sockets.md");
 
 /// This file. The page shows the part between two marker comments.
 const FILE: &str = include_str!("live_service.rs");

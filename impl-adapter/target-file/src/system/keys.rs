@@ -177,7 +177,7 @@ keys! { SYSTEM_KEYS, SystemKeys {
     /// The [version](#versions) of the file format.
     version: Option<u32> = Integer(1, VERSION.into()), System;
     /// The file to inherit keys from: a name from `schism list systems`, or the relative path of a target file or a
-    /// [Compose file](../howto/check-a-compose-file.md).
+    /// [Compose file](../howto/check-a-whole-system.md#test-a-compose-application).
     extends = Text, System;
     /// A short description of the target, which `schism list` shows.
     description: String = Text, System;
@@ -188,11 +188,11 @@ keys! { SYSTEM_KEYS, SystemKeys {
     /// How nodes are connected: `proxy` or [`namespaces`](../howto/check-a-running-system.md#lose-packets). Real
     /// execution needs namespaces for UDP and packet loss.
     network: NetworkKind = Choice(vec!["proxy", "namespaces"]), System, DefaultsTo("proxy");
-    /// `virtual` runs the programs [in simulation](virtual-time.md), and `real` runs them as ordinary processes. By
+    /// `virtual` runs the programs [in simulation](simulated-kernel.md), and `real` runs them as ordinary processes. By
     /// default, Schism simulates them if it can.
     time: Option<String> = Choice(vec!["virtual", "real"]), System;
     /// The date at which the simulated clocks start, such as `2027-01-31`. The default is 2030-01-01, unless your
-    /// [certificates](../howto/mock-an-outside-service.md#certificates-and-the-date) are not valid then.
+    /// [certificates](../howto/check-a-whole-system.md#certificates-and-the-date) are not valid then.
     date: Option<String> = Text, System;
     /// A table for each service of a [larger system](../howto/check-a-whole-system.md). The name of a role is also
     /// its host name.
@@ -213,13 +213,13 @@ keys! { SYSTEM_KEYS, SystemKeys {
     /// The [consistency guarantee](#guarantees) to check, such as `linearizable`.
     promise: Option<String> = SuchAs(&["linearizable", "keeps-writes", "eventual", "sequential", "invariants", "at-least-once", "exactly-once", "recovers"]),
         System, Needs("client"), ResetBy("operations");
-    /// [Your own operations](#your-own-model) for a client command.
+    /// [Your own operations](../howto/check-your-own-model.md) for a client command.
     operations: Option<Vec<String>> = Lines, System, Needs("client");
     /// The operation that Schism sends after all faults have ended, to test that the system has recovered. It must be
     /// one of your `operations`.
     probe: Option<String> = Words, System, Needs("client"), Needs("operations"), ResetBy("operations");
-    /// Your own [checker](#your-own-checker): a command that reads the events of a run, and exits with 1 if they are
-    /// incorrect.
+    /// Your own [checker](../howto/check-your-own-model.md#your-own-checker): a command that reads the events of a
+    /// run, and exits with 1 if they are incorrect.
     judge: Option<String> = Command, System;
     /// `true` reuses one `judge` process for many runs, instead of starting one for each run.
     judge_stays_alive: bool = Flag, System, Needs("judge"), ResetBy("judge");
@@ -229,14 +229,15 @@ keys! { SYSTEM_KEYS, SystemKeys {
     survives: String = List(" "), System, DefaultsTo("crashes stops pauses partitions down:1");
     /// Requires the system to [keep serving during faults](properties.md#available), as in `majority within 10s`.
     available: Option<String> = Words, System;
-    /// Error responses that your tests [provoke on purpose](traffic.md#a-pass), so that they count as successful: a
-    /// kind of request, a status, or both, as in `["POST /crash 500", "404"]`.
+    /// Error responses that your tests [provoke on purpose](../howto/check-a-whole-system.md#evidence-from-tests), so
+    /// that they count as successful: a kind of request, a status, or both, as in `["POST /crash 500", "404"]`.
     expected_errors: Option<Vec<String>> = Lines, System, Needs("tests");
-    /// The level of each kind of [warning](warnings.md): `{ all = "deny", traffic = "allow" }`. The default is `warn`.
+    /// The level of each kind of [warning](crashes.md#warnings): `{ all = "deny", traffic = "allow" }`. The
+    /// default is `warn`.
     warnings: BTreeMap<String, String> = Entries(Choice(vec!["allow", "warn", "deny"]).into()), System;
     /// Server [settings that the search varies](#settings), each with a list of values.
     settings: BTreeMap<String, Vec<String>> = Entries(Scalars.into()), System, ForJobs;
-    /// A table for each additional [replication group](groups.md#many-groups-on-the-same-nodes) that runs on the same
+    /// A table for each additional [replication group](#replication-groups) that runs on the same
     /// nodes.
     groups: BTreeMap<String, GroupKeys> = Entries(Record(&GROUP_KEYS).into()), System;
     /// The timing parameters of a [gossip protocol](facts.md#membership), from which Schism derives deadlines for
@@ -255,12 +256,12 @@ keys! { SYSTEM_KEYS, SystemKeys {
     longest_timeout: Option<String> = Time, System;
     /// How long the cluster may take to [recover](properties.md#converges) after all faults have ended: 15 s by
     /// default. A simulated search raises the default to at least 90 s,
-    /// [unless `available` is set](shrinking.md#clusters-that-are-stuck).
+    /// [unless `available` is set](properties.md#converges).
     settle: Option<String> = Time, System;
     /// The time limit for each stage of [cluster setup](#cluster-setup): 60 s by default.
     start_timeout: Option<String> = Time, System;
-    /// `true` treats the files written during cluster setup as synced, so that a [power loss](power-loss.md) cannot
-    /// destroy them.
+    /// `true` treats the files written during cluster setup as synced, so that a
+    /// [power loss](faults.md#power-loss) cannot destroy them.
     sync_setup: bool = Flag, System;
 }}
 
@@ -307,7 +308,7 @@ keys! { ROLE_KEYS, RoleKeys {
     /// Configuration files to generate for each node, from templates that may contain placeholders:
     /// `{ "db.conf" = "db.conf.in" }`.
     files: BTreeMap<String, String> = Entries(Text.into()), Role, Upgradable;
-    /// Additional [directories to search for programs](#finding-programs), such as `"{here}/venv/bin"`.
+    /// Additional [directories to search for programs](#cluster-setup), such as `"{here}/venv/bin"`.
     path: Option<String> = List(":"), Role, Upgradable, ForJobs;
     /// The URL of a node's [Prometheus metrics](#metrics): `http://{host}:{port}/metrics`.
     metrics: Option<String> = Text, Role, ResetBy("start"), ResetBy("client"), Upgradable;
@@ -342,7 +343,7 @@ keys! { ROLE_KEYS, RoleKeys {
     /// Where clients send requests: to `any` node, to the `leader`, or always to the same node (`sticky`). With
     /// `leader`, some reads deliberately go to a deposed leader.
     requests: String = Choice(vec!["any", "leader", "sticky"]), Role, DefaultsTo("any"), Needs("client");
-    /// The name of the [replication group](groups.md) to which the nodes of a role belong.
+    /// The name of the [replication group](#replication-groups) to which the nodes of a role belong.
     group: Option<String> = Text, Role;
     /// A template for one node's entry in the [member list](#placeholders), such as `{id}={host}:{public_port}`.
     member: Option<String> = Command, Group;

@@ -6,7 +6,7 @@ use schism::metric::Metric;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-const PAGE: &str = include_str!("../../../../docs/reference/measures.md");
+const PAGE: &str = include_str!("../../../../docs/reference/json.md");
 
 fn keys(value: &Value) -> BTreeSet<&str> {
     value.as_object().into_iter().flatten().map(|(key, _)| key.as_str()).collect()
@@ -51,7 +51,7 @@ fn the_page_lists_exactly_the_fields_of_the_measurements() {
     fields.extend(keys(&measures["latency"]));
     fields.extend(keys(&measures["recovery"]["crashes"]));
     fields.extend(keys(&measures["gauges"]["last-key"]));
-    let (_, table) = PAGE.split_once("\n## Fields\n").expect("the page has this section");
+    let (_, table) = PAGE.split_once("\n## Metrics\n").expect("the page has this section");
     let rows: String = table.lines().filter(|line| line.starts_with("| `")).collect();
     let written: BTreeSet<&str> = rows.split('`').skip(1).step_by(2).collect();
     assert_eq!(fields, written);

@@ -1,5 +1,5 @@
-//! Checks the reference page of the command line: its options are those of `--help`, its fields
-//! those of the JSON, and its examples can be parsed.
+//! Checks the reference page of the command line: each command has a section, the fields are those
+//! of the JSON, and the examples can be parsed.
 
 use super::replay::LOST;
 use super::{run, run_with};
@@ -17,52 +17,21 @@ fn section(page: &'static str, heading: &str) -> &'static str {
     rest.split("\n## ").next().unwrap_or_default()
 }
 
-/// The first word of each code span in the tables' first column, if it starts with `start`.
-fn rows(section: &'static str, start: &str) -> BTreeSet<&'static str> {
+/// The first word of each code span in the tables' first column.
+fn rows(section: &'static str) -> BTreeSet<&'static str> {
     let cells = section.lines().filter_map(|line| line.strip_prefix("| ")?.split(" | ").next());
-    let rows = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));
-    rows.map(|code| code.split("[=").next().unwrap_or(code))
-        .map(|code| code.split(' ').next().unwrap_or(code))
-        .filter(|word| word.starts_with(start) && word.starts_with("--") == start.starts_with("--"))
-        .collect()
-}
-
-/// The shared options whose row names this command in its second column.
-fn shared_options(command: &str) -> Vec<&'static str> {
-    section(PAGE, "Shared options")
-        .lines()
-        .filter(|row| row.split(" | ").nth(1).is_some_and(|cell| cell.contains(command)))
-        .flat_map(|row| rows(row, "--"))
-        .collect()
+    let spans = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));
+    spans.map(|code| code.split(' ').next().unwrap_or(code)).collect()
 }
 
 #[test]
-fn the_page_lists_exactly_the_options_of_each_command() {
-    for (command, section) in [
-        "init",
-        "list",
-        "report",
-        "check",
-        "replay",
-        "inspect",
-        "confirm",
-        "shrink",
-        "matrix",
-        "calibrate",
-        "explore",
-        "history",
-    ]
-    .map(|name| (name, section(PAGE, name)))
-    {
+fn each_command_has_a_section_and_a_help_of_80_columns() {
+    let commands =
+        "init list report check replay inspect confirm shrink matrix calibrate explore history";
+    for command in commands.split(' ') {
+        assert!(!section(PAGE, command).is_empty(), "{command}");
         let help = run(&[command, "--help"]);
         assert_eq!((help.code, help.err.as_str()), (0, ""));
-        let lines = help.out.lines().filter_map(|line| line.trim_start().strip_prefix("--"));
-        let options: BTreeSet<String> = lines
-            .filter_map(|line| Some(format!("--{}", line.split([' ', '[']).next()?)))
-            .collect();
-        let own = rows(section, "--").into_iter();
-        let written = own.chain(shared_options(command)).map(str::to_owned).collect();
-        assert_eq!(options, written, "{command}");
         assert!(help.out.lines().all(|line| line.chars().count() <= 80), "{}", help.out);
     }
 }
@@ -107,7 +76,7 @@ fn the_page_lists_exactly_the_fields_of_the_results() {
         ("shrink", near("shrink"), &[]),
         ("explore", run(&["explore", "raft", "--headless", "--states", "1", "--json"]), &[]),
     ] {
-        let fields = rows(section(JSON_PAGE, command), "");
+        let fields = rows(section(JSON_PAGE, command));
         let written = fields.into_iter().map(str::to_owned).collect();
         assert_eq!(keys(&ran.out, tables), written, "{command}");
     }

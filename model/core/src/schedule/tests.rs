@@ -398,11 +398,15 @@ fn the_page_lists_every_word_of_the_header_the_claim_and_the_times() {
         .filter_map(|text| text.split(' ').next())
         .collect();
     assert_eq!(header, HEADER);
-    for text in words("\n### The claim\n") {
+    for text in words("\n### The fault model\n") {
         assert!(text.parse::<Nemesis>().is_ok(), "{text}");
     }
     for kind in FaultKind::ALL {
-        assert!(words("\n### The claim\n").any(|word| word == kind.word()), "{}", kind.word());
+        assert!(
+            words("\n### The fault model\n").any(|word| word == kind.word()),
+            "{}",
+            kind.word()
+        );
     }
     for text in words("\n## When\n") {
         let schedule = read(&format!("nodes 3; @0ms heal; @0ms heal; {text} heal"));

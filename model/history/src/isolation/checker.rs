@@ -11,7 +11,7 @@ use super::write_order::{self, Pair};
 use super::{Level, Options, visibility};
 
 /// The steps for the level that was asked for: a fixed number, and more for each transaction, read
-/// and write. docs/reference/isolation.md states both.
+/// and write. docs/howto/check-a-history.md states both.
 const FULL_STEPS: (usize, usize) = (1 << 27, 128);
 /// The steps of a first attempt without real time, after which cheaper refutations are tried.
 const QUICK_STEPS: (usize, usize) = (1 << 20, 32);

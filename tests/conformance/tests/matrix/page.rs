@@ -1,10 +1,10 @@
-//! Keeps the table in the manual equal to what the other tests assert.
+//! Keeps the table in the README of this package equal to what the other tests assert.
 
 use super::WAYS;
 use super::rows::{Expected, ROWS};
 use std::fs;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/conformance.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/README.md");
 
 fn table() -> String {
     let mut table = format!("| behaviour | {} |\n", WAYS.map(|(_, name)| name).join(" | "));

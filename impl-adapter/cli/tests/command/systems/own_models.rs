@@ -310,8 +310,9 @@ fn soak_a_search_with_a_model_in_quint_finds_only_the_bug() {
 fn the_page_shows_parts_of_the_files_that_run() {
     let files = fs::read_dir(FILES).expect("it exists").flatten();
     let files: String = files.filter_map(|file| fs::read_to_string(file.path()).ok()).collect();
-    let blocks = PAGE.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n'));
+    let (page, _) = PAGE.split_once("\n## Model-check a protocol\n").expect("it has the section");
+    let blocks = page.split("```").skip(1).step_by(2).filter_map(|block| block.split_once('\n'));
     let code: Vec<_> = blocks.filter(|(kind, _)| !["sh", "text"].contains(kind)).collect();
-    assert_eq!(code.len(), 8);
+    assert_eq!(code.len(), 3);
     code.iter().for_each(|(_, part)| assert!(files.contains(part), "not in a file:\n{part}"));
 }

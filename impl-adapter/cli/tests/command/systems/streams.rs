@@ -91,7 +91,7 @@ fn keys_that_do_not_fit_a_stream_are_named() {
 #[test]
 fn the_how_to_shows_the_tested_target_files() {
     let read = |path: &str| std::fs::read_to_string(format!("{ROOT}/{path}")).expect("it exists");
-    let page = read("docs/howto/check-a-message-broker.md");
+    let page = read("docs/howto/check-a-running-system.md");
     assert!(page.contains(&read("docs/howto/broker/broker.toml")));
     assert!(page.contains(&read("impl-adapter/known-bugs/servers/found/nats-work-queue.toml")));
 }

@@ -215,7 +215,7 @@ fn soak_the_facts_of_a_store_in_go_show_that_it_forgets_votes() {
     assert!(build.expect("go should be installed").success());
 
     // The page shows a part of each report, in this order.
-    let page = read("report-facts.md");
+    let page = read("../reference/facts.md");
     let mut outputs = page.split("```text\n").skip(1).filter_map(|rest| rest.split("```").next());
     let mut check = |target: &str, code: i32| {
         let arguments = ["check", target, "--cases=20", "--seed=1", "--verbose", "--no-save"];

@@ -27,7 +27,7 @@ fn each_planted_bug_is_found_in_few_calls() {
     assert_found(Variant::VoteNotSynced, 1, "The vote must be persisted on disk before returning.");
     let rule = "When the `callback` is called, the entries must be persisted on disk.";
     let report = assert_found(Variant::EntriesAcknowledgedBeforeSync, 1, rule);
-    let page = include_str!("../../../../../docs/howto/check-an-openraft-storage.md");
+    let page = include_str!("../../../../../docs/howto/check-an-openraft-application.md");
     assert!(page.contains(&report), "the page shows another report than this:\n{report}");
     assert_found(Variant::TruncationLeavesTail, 2, "there must NOT leave a hole in logs");
     assert_found(Variant::IndexSavedBeforeEntry, 2, "store membership config");
