@@ -10,6 +10,7 @@ use markdown::{Section, links, sections};
 use schism::saved_failure::is_target_file;
 use std::cmp::Reverse;
 
+mod former_topics;
 mod markdown;
 
 /// The table of contents, in the format of mdBook.
@@ -133,6 +134,7 @@ impl Manual {
         }
         let topic = words.join("-");
         let (name, anchor) = topic.split_once('#').unwrap_or((&topic, ""));
+        let (name, anchor) = self.follow_rename(name, anchor);
         let file = self.files.iter().find(|(path, _)| topic_of_file(path) == topic_of_file(name));
         match file.filter(|_| !args.search) {
             Some((path, text)) if !path.ends_with(".md") => Ok((*text).to_owned()),
@@ -140,6 +142,21 @@ impl Manual {
             Some((path, text)) => Ok(self.render(path, &section_text(name, text, anchor)?)),
             None => self.search(&words, if args.all { usize::MAX } else { RESULTS_MAX }),
         }
+    }
+
+    /// The current page and anchor of a topic, which may have a former name.
+    fn follow_rename<'a>(&self, name: &'a str, anchor: &'a str) -> (&'a str, &'a str) {
+        let topic = topic_of_file(name);
+        if let Some(current) = former_topics::replacement(&format!("{topic}#{anchor}")) {
+            return current;
+        }
+        let Some((page, section)) = former_topics::replacement(&topic) else {
+            return (name, anchor);
+        };
+        let has_anchor = self.pages().any(|(path, text)| {
+            topic_of_file(path) == page && sections(text).iter().any(|it| it.anchor == anchor)
+        });
+        (page, if has_anchor { anchor } else { section })
     }
 
     fn pages(&self) -> impl Iterator<Item = (&'static str, &'static str)> {

@@ -25,6 +25,27 @@ fn pages_sections_and_examples_are_printed() {
 }
 
 #[test]
+fn former_topics_still_print_a_page_or_a_section() {
+    let folder = Folder::new("docs-former");
+    let table = include_str!("../../../../model/commands/src/docs/former_topics.rs");
+    let (_, rows) = table.split_once("= &[").expect("it has the table");
+    let (rows, _) = rows.split_once("];").expect("the table ends");
+    for former in rows.split('"').skip(1).step_by(4) {
+        let text = expect(&folder, &format!("schism docs {former}"), 0, "");
+        assert!(text.starts_with('#'), "{former}: {text}");
+    }
+    for (former, heading) in [
+        ("bisect", "## Find the commit that introduced a bug\n"),
+        ("input-timing#lost-replies", "### Lost replies\n"),
+        ("input-timing#comparison-with-linux", "## Input timing\n"),
+        ("command-line#saved-failures", "### Neighbours\n"),
+    ] {
+        let text = expect(&folder, &format!("schism docs {former}"), 0, "");
+        assert!(text.starts_with(heading), "{former}: {text}");
+    }
+}
+
+#[test]
 fn a_search_lists_the_definition_first() {
     let folder = Folder::new("docs-search");
     expect(&folder, "$(schism docs sync-setup | head -1)", 0, "\n| `sync-setup` |");
