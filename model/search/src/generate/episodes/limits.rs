@@ -165,9 +165,10 @@ impl<Op: Clone> Walk<'_, Op> {
     /// Walks until this number of faults has begun. Those that begin together count as one.
     fn begin_at_most(&mut self, faults: u64) {
         for _ in 0..faults * CHANGES_PER_FAULT {
-            if self.times_of_faults().len() as u64 <= faults {
-                self.change();
+            if self.times_of_faults().len() as u64 > faults {
+                break;
             }
+            self.change();
         }
         if let Some(&end) = self.times_of_faults().get(faults as usize) {
             self.end_all();
@@ -187,16 +188,18 @@ impl<Op: Clone> Walk<'_, Op> {
 
     fn fit_requests(&mut self, least: usize, most: usize) {
         let mut count: usize = self.chains.iter().map(|(_, chain)| count_requests(chain)).sum();
+        // Single requests show the least, and those that a fault waits for show the most.
+        let weight = |(_, chain): &(Time, Vec<Step<Op>>)| match count_requests(chain) {
+            0 => 0,
+            requests if requests < chain.len() => 1,
+            1 => 64,
+            _ => 16,
+        };
+        let mut weights: Vec<u64> = self.chains.iter().map(weight).collect();
         while count > most {
-            // Single requests show the least, and those that a fault waits for show the most.
-            let weight = |(_, chain): &(Time, Vec<Step<Op>>)| match count_requests(chain) {
-                0 => 0,
-                requests if requests < chain.len() => 1,
-                1 => 64,
-                _ => 16,
-            };
-            let weights: Vec<u64> = self.chains.iter().map(weight).collect();
-            let (at, chain) = &mut self.chains[self.draws.weighted(&weights)];
+            let index = self.draws.weighted(&weights);
+            weights[index] = 0;
+            let (at, chain) = &mut self.chains[index];
             count -= count_requests(chain);
             chain.retain(|step| !matches!(step.action, Action::Request { .. }));
             chain.first_mut().into_iter().for_each(|first| first.when = When::At(*at));
