@@ -37,7 +37,7 @@ use schism_history::seed::Seed;
 use schism_history::sorting::sort_by_key;
 use schism_history::spec::Spec;
 use schism_history::time::Time;
-use schism_history::verdict::{Failure, LOST_WRITE, STALE_READ, Violation};
+use schism_history::verdict::{Failure, LIVELOCK, LOST_WRITE, STALE_READ, Violation};
 use schism_recording::trace::{Digest, EventKind, StepRecord, Trace};
 use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
 use schism_search::counterexample::{Confidence, Cost, Counterexample};
@@ -208,6 +208,10 @@ fn failing_cases(
                 on_failure(&schedule, &violation);
             }
             failing.push(ShrinkStart::new(schedule, violation.failure, case));
+        }
+        // A livelock shows only after very many events, so further ones would cost more than they save.
+        if failing.first().is_some_and(|it| it.failure.clause == LIVELOCK) {
+            break;
         }
     }
     failing
