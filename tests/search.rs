@@ -7,6 +7,7 @@ mod matrix;
 mod power;
 mod scenarios;
 mod searches;
+mod shrinking;
 mod small_cases;
 mod stopped;
 mod timeouts;

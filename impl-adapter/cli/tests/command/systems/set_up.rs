@@ -213,7 +213,7 @@ fn the_setup_and_catching_up_need_only_the_operations_of_the_workload() {
 #[test]
 fn a_repeated_refusal_is_not_tried_on_real_processes() {
     let report =
-        counter(1, 1, "").expect(REPLAY, 2, "go away. The nodes kept refusing that request");
+        counter(1, 1, "").expect(REPLAY, 2, "go away\"}. The nodes kept refusing that request");
     assert!(!report.contains("the same with real processes"), "{report}");
     assert!(report.contains("docs target-files"), "{report}");
 }
@@ -241,7 +241,8 @@ fn each_node_has_its_own_run_directory_until_a_reboot() {
 
 #[test]
 fn removing_a_file_that_a_reboot_may_have_kept_is_not_reading_it() {
-    const STEPS: &str = "nodes 1 quiet version 5 survives power-loss; @1s power-loss n1";
+    const STEPS: &str =
+        "nodes 1 quiet version 5 survives power-loss; @1s power-loss n1; @2s restart n1";
     for (command, code, text) in [("rm -f", 0, "passed"), ("! test -e", 3, "held synced data")] {
         let node =
             format!("{command} /tmp/scratch; echo a >/tmp/scratch; sync /tmp/scratch; sleep 9999");
