@@ -314,7 +314,8 @@ impl Traffic {
             account.add(Topic::Host, &without_secrets(host), &Entry::once(true));
         }
         // Tests cannot be expected to reach a system in which nothing listens.
-        if !(self.listeners.is_empty() && reached.is_empty()) && !is_smoke_test {
+        let has_listener = !self.listeners.is_empty();
+        if (has_listener || !reached.is_empty()) && !is_smoke_test {
             for node in (1..=self.nodes).map(NodeId) {
                 let (name, is_used) = (name_of(node), used.contains(&node));
                 // A worker without a port cannot get a request.
