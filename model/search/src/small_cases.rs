@@ -536,11 +536,12 @@ fn second_faults_at<Op>(cluster: &Cluster<Op>, node: &Target) -> Vec<Injection> 
 
 /// Sorts by tiers. Within a tier, the faults take turns, so that a short search has each of them.
 fn sort_in_turns<T>(items: Vec<T>, injection: fn(&T) -> &Injection) -> Vec<T> {
-    let mut turns: BTreeMap<(u8, &str), usize> = BTreeMap::new();
+    let mut turns: BTreeMap<(u8, &str, bool), usize> = BTreeMap::new();
     let mut keyed = Vec::new();
     for item in items {
-        let Injection { tier, name, .. } = *injection(&item);
-        let turn = turns.entry((tier, name)).and_modify(|turn| *turn += 1).or_default();
+        let Injection { tier, name, is_in_upkeep, .. } = *injection(&item);
+        let turn =
+            turns.entry((tier, name, is_in_upkeep)).and_modify(|turn| *turn += 1).or_default();
         keyed.push(((tier, *turn), item));
     }
     keyed.sort_by_key(|(key, _)| *key);

@@ -1,7 +1,8 @@
 //! Makes the *base runs*: short runs without faults, whose effects are the injection points of the small cases.
 //!
 //! Most base runs begin with the same write, so that there is data to lose. One of them then stays idle, and each of
-//! the others has one kind of request, test command or action at one class of nodes.
+//! the others has one kind of request, test command or action at one class of nodes. A last one has many
+//! writes, to show the *upkeep* of files, such as checkpoints.
 
 use super::cluster::{Cluster, node_of};
 use super::injections::{Injection, actions_at};
@@ -27,6 +28,12 @@ const CANDIDATES: usize = 3;
 const OCCURRENCES_MAX: u32 = 3;
 /// Further kinds of point are left out.
 const POINTS_MAX: usize = 1_000;
+/// Number of writes of the longest base run, and of the requests that its cases need after those.
+const MANY_WRITES: u32 = 44;
+const LATER_REQUESTS: u32 = 6;
+/// The second checkpoint may replace the first, so it is another point.
+const UPKEEP_OCCURRENCES: u32 = 2;
+const UPKEEP_POINTS_MAX: usize = 12;
 /// The least time in which a cluster of nodes without roles is taken to start.
 const START_TIME: Duration = Duration::from_millis(300);
 
@@ -62,6 +69,8 @@ pub(super) struct Point {
     pub is_next_call: bool,
     /// The time of the last step before it.
     pub began: Time,
+    /// For a point of the upkeep, the base in which the writes go on after it.
+    pub longer_base: Option<usize>,
 }
 
 impl Point {
@@ -111,6 +120,7 @@ pub(super) fn points_of<Op>(
                     follows_disk,
                     is_next_call,
                     began,
+                    longer_base: None,
                 },
             ));
         }
@@ -195,6 +205,7 @@ pub(super) fn make_base_runs<Op: Clone + PartialEq + Display>(
     surveyor.perform_each_action();
     surveyor.runs.points.extend(idle_points);
     surveyor.add_start(start_run);
+    surveyor.send_many_writes();
     surveyor.runs.points.truncate(POINTS_MAX);
     surveyor.runs
 }
@@ -390,6 +401,60 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
             let base = self.base_with(Action::Fault(action), workload, &self.cluster.main_server());
             let run = self.observe(&base.steps, self.cluster.lengths.recovery);
             self.add(base, &kind, run);
+        }
+    }
+
+    /// The steps of the longest base, if the system has files that it may have to keep up.
+    fn many_writes(&self) -> Option<Base<Op>> {
+        let is_on_disk = |it: &Point| matches!(it.seen.effect, PointEffect::Disk { .. });
+        let Some(Work::Request(first)) = &self.first else { return None };
+        let count = self.cluster.shape.operations.end().checked_sub(LATER_REQUESTS)?;
+        let (count, server) = (u64::from(count.min(MANY_WRITES)), self.cluster.main_server());
+        let client = node_of(&server).filter(|_| self.cluster.focus.routing == Routing::OwnNode);
+        let client = client.map_or(0, |node| node.0 - 1);
+        let (mut steps, _) = self.prelude(self.first.as_ref());
+        for op in (2..=count).map_while(|unique| self.sampler.usual(unique)) {
+            let when = When::On(Anchor::Answered(steps.len() - 1), Duration::ZERO);
+            steps.push(step_of(when, &Work::Request(op), (client, server.clone())));
+        }
+        (self.is_first_acknowledged && self.runs.points.iter().any(is_on_disk)).then(|| Base {
+            steps,
+            workload: self.sampler.workload(first, count),
+            server,
+        })
+    }
+
+    /// Adds the effects on the disk that only many writes cause. The base of each ends with the write before it.
+    fn send_many_writes(&mut self) {
+        let Some(long) = self.many_writes() else { return };
+        let Some(run) = self.observe(&long.steps, self.cluster.lengths.rest) else { return };
+        let times: Vec<Time> = run.steps.iter().map_while(|it| Some(it.ran_at?.time)).collect();
+        let (mut counts, mut known) = (BTreeMap::new(), BTreeSet::new());
+        let is_wanted = |kind, seen: &InjectionPoint| {
+            matches!(seen.effect, PointEffect::Disk { .. })
+                && !self.runs.kinds.contains(&kind)
+                && !times.contains(&seen.at)
+        };
+        let mut points = points_of(self.cluster, 0, (&run.points, self.start), is_wanted);
+        points.retain_mut(|(kind, point)| {
+            let occurrence = count(&mut counts, (*kind, point.seen.node));
+            point.is_repeated = occurrence > 1;
+            occurrence <= UPKEEP_OCCURRENCES && known.insert((*kind, occurrence))
+        });
+        let mut bases = BTreeMap::new();
+        let mut base_of_length = |length: usize| {
+            *bases.entry(length).or_insert_with(|| {
+                let (workload, server) = (long.workload.clone(), long.server.clone());
+                let steps = long.steps[..length].to_vec();
+                self.runs.bases.push(Base { steps, workload, server });
+                self.runs.bases.len() - 1
+            })
+        };
+        for (kind, point) in points.into_iter().take(UPKEEP_POINTS_MAX) {
+            let base = base_of_length(times.partition_point(|it| *it < point.seen.at));
+            let longer_base = Some(base_of_length(long.steps.len()));
+            self.runs.kinds.insert(kind);
+            self.runs.points.push(Point { base, longer_base, ..point });
         }
     }
 

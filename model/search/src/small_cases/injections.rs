@@ -55,6 +55,8 @@ pub(super) struct Injection {
     pub is_at_rest: bool,
     /// Whether no write follows until its node has returned. Reads then show what the fault has left behind.
     pub is_quiet: bool,
+    /// Whether its point occurs only after many writes.
+    pub is_in_upkeep: bool,
 }
 
 impl Injection {
@@ -216,6 +218,10 @@ impl<'a, Op> Table<'a, Op> {
                 table.add_disk_faults(point, *call, file.as_deref());
             }
         }
+        if let Some(base) = point.longer_base {
+            table.add_lags(base);
+            table.entries.iter_mut().for_each(|entry| entry.is_in_upkeep = true);
+        }
         table.entries
     }
 
@@ -254,6 +260,7 @@ impl<'a, Op> Table<'a, Op> {
             peer,
             is_at_rest,
             is_quiet: false,
+            is_in_upkeep: false,
         };
         // A supervisor restarts a program at once.
         entry.is_quiet = entry.is_down() && span == Brief;
@@ -645,6 +652,17 @@ impl<'a, Op> Table<'a, Op> {
         }
         self.add_outage("stop during a request", 0, Brief, Stops);
         self.add_outage("pause during a request", 1, Long, Pauses);
+    }
+
+    /// Lets the node fall behind while the writes of this base go on, so that it may need a snapshot.
+    fn add_lags(&mut self, base: usize) {
+        let (lasts, entries) = (self.cluster.lengths.with_requests(Long), self.entries.len());
+        let what = DiskFault::Slow { by: self.cluster.lengths.of(Long) / 5, lasts };
+        self.base = base;
+        self.add("lagging disk", 0, Long, Fault::Disk { node: self.victim.clone(), what });
+        // The node must catch up without the help of a restart.
+        self.entries[entries..].iter_mut().for_each(|entry| entry.ends.clear());
+        self.add_outage("lagging node", 1, Long, Partitions);
     }
 
     fn add_disk_faults(&mut self, point: &Point, call: FileCall, file: Option<&str>) {
