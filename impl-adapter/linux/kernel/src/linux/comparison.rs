@@ -5,6 +5,7 @@ use crate::{Nanoseconds, Output, Step};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io;
 
 /// The number of characters of an output that are kept.
 const TEXT_LENGTH_MAX: usize = 160;
@@ -56,6 +57,33 @@ fn describe(output: &Output) -> String {
     text.chars().take(TEXT_LENGTH_MAX).chain(['`']).collect()
 }
 
+fn contrast(one: &str, other: &str) -> String {
+    match one == other {
+        true => format!("it {one}, with different data"),
+        false => format!("in one it {one}, and in the other it {other}"),
+    }
+}
+
+fn in_seconds(time: Nanoseconds) -> String {
+    format!("{:.6} s", time as f64 / super::SECOND as f64)
+}
+
+/// The error for two results of the same event. It says where they first differ.
+pub(super) fn error_of_steps(one: &Step, other: &Step) -> io::Error {
+    let is_equal = |(one, other): &(&Output, &Output)| encode(one).ok() == encode(other).ok();
+    let same = one.outputs.iter().zip(&other.outputs).take_while(is_equal).count();
+    let describe_end = |step: &Step| match step.wake_at {
+        _ if step.ending.is_some() => "ended".to_owned(),
+        _ if one.now != other.now => format!("ran until {}", in_seconds(step.now)),
+        Some(time) => format!("waited until {}", in_seconds(time)),
+        None => "waited for an input".to_owned(),
+    };
+    let [first, second] = [one, other]
+        .map(|step| step.outputs.get(same).map_or_else(|| describe_end(step), describe));
+    let (time, difference) = (in_seconds(one.now.min(other.now)), contrast(&first, &second));
+    io::Error::new(io::ErrorKind::InvalidData, format!("first after {time}: {difference}"))
+}
+
 impl Comparison {
     fn add(&mut self, machine: &str, now: Nanoseconds, output: &Output) {
         if self.result.is_some() {
@@ -78,18 +106,15 @@ impl Comparison {
             return;
         }
         let (one, other) = (expected.map_or("did nothing", |(_, text)| text), describe(output));
-        let difference = match one == other {
-            true => format!("it {one}, with different data"),
-            false => format!("in one it {one}, and in the other it {other}"),
-        };
+        let difference = contrast(one, &other);
         let cause = match &self.changed_file {
             Some(path) => format!("the real file `{path}` keeps changing"),
             None => "an instruction that is not simulated, such as `cpuid` with the number of the core, \
                      or `rdrand` in generated code".to_owned(),
         };
-        let seconds = now as f64 / super::SECOND as f64;
+        let time = in_seconds(now);
         self.result = Some(format!(
-            "first at {machine} after {seconds:.6} s: {difference}. The likely cause: {cause}"
+            "first at {machine} after {time}: {difference}. The likely cause: {cause}"
         ));
     }
 }
@@ -101,4 +126,22 @@ pub fn find_difference(run: &dyn Fn()) -> Option<String> {
     COMPARISON.with_borrow_mut(|it| it.iter_mut().for_each(|it| it.compared = Some(0)));
     run();
     COMPARISON.take()?.result
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Output, Step, error_of_steps};
+
+    #[test]
+    fn two_results_of_an_event_are_described_from_their_first_difference() {
+        let step = |lines: &[&str]| Step {
+            now: 1_500_000,
+            outputs: lines.iter().map(|line| Output::Log((*line).to_owned())).collect(),
+            ..Step::default()
+        };
+        assert_eq!(
+            error_of_steps(&step(&["same", "core 1"]), &step(&["same"])).to_string(),
+            "first after 0.001500 s: in one it printed `core 1`, and in the other it waited for an input"
+        );
+    }
 }

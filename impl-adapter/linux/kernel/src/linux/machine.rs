@@ -172,13 +172,13 @@ impl Machine {
                 processes.freeze(position)?;
                 since = lives::now();
             }
-            if let Some((request, step)) = self.record.get(position)
-                && encode(&processes.instance.request(request)?)? != step
-            {
+            let Some((request, expected)) = self.record.get(position) else { continue };
+            let step = processes.instance.request(request)?;
+            if encode(&step)? != expected {
                 if processes.instance.is_interrupted {
                     break;
                 }
-                return Err(ErrorKind::InvalidData.into());
+                return Err(comparison::error_of_steps(&decode(expected)?, &step));
             }
         }
         Ok(processes)
@@ -224,10 +224,12 @@ impl Machine {
         let mut step = request.and_then(|request| self.request(&request)).unwrap_or_else(|error| {
             self.stage = Stage::Lost;
             let reason = match error.kind() {
-                ErrorKind::InvalidData => "behaved differently in two starts with the same events",
-                _ => "lost its simulated kernel, which has crashed or was killed",
+                ErrorKind::InvalidData => {
+                    format!("behaved differently in two starts with the same events, {error}")
+                }
+                _ => "lost its simulated kernel, which has crashed or was killed".to_owned(),
             };
-            let outputs = vec![Output::Unsupported(reason.to_owned())];
+            let outputs = vec![Output::Unsupported(reason)];
             Step { now: clocks.now, outputs, wake_at: None, ending: Some(Ending::GaveUp) }
         });
         for output in &mut step.outputs {
@@ -303,8 +305,9 @@ impl Machine {
             self.stage = Stage::Lost;
             let mut processes = Processes::start(&self.start)?;
             for (request, expected) in (0..).map_while(|position| self.record.get(position)) {
-                if outline(&processes.instance.request(request)?) != outline(&decode(expected)?) {
-                    return Err(ErrorKind::InvalidData.into());
+                let (expected, step) = (decode(expected)?, processes.instance.request(request)?);
+                if outline(&step) != outline(&expected) {
+                    return Err(comparison::error_of_steps(&expected, &step));
                 }
             }
             step = processes.instance.request(request)?;
