@@ -81,7 +81,7 @@ behaviours! {
     3 => WarmStarts,
     /// The operator runs `ready` less often while nothing changes.
     3 => RarerChecks,
-/// `/proc/self/environ` exists, so sanitizers read their options.
+    /// `/proc/self/environ` exists, so sanitizers read their options.
     4 => Environ,
     /// A run ends at the crash of any process, at a sanitizer's report and at a fatal line.
     4 => EndsAtDefects,
@@ -126,6 +126,8 @@ behaviours! {
     5 => OwnSetupRequests,
     /// Each machine has its own `/run`.
     5 => OwnRunDirectory,
+    /// A tight loop between two readings of the clock takes time, and so does `getcpu`.
+    5 => SelfTimedLoops,
 }
 
 /// A version of the simulated kernel. The default is the latest.

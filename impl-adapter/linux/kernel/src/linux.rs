@@ -67,6 +67,7 @@ mod symbols;
 mod system;
 mod tcp;
 mod threads;
+mod timed_loops;
 mod timers;
 mod transfer;
 mod unix;

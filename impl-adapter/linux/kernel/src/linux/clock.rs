@@ -13,7 +13,7 @@ const START_UPTIME: Nanoseconds = 86_400 * SECOND;
 /// The monotonic clock at the first start after a reboot.
 const BOOT_TIME: Nanoseconds = 10 * SECOND;
 /// The time that reading a clock takes, so that two readings differ.
-const READ_TIME: Nanoseconds = 25;
+pub(super) const READ_TIME: Nanoseconds = 25;
 
 flags!(TimerFlags { ABSOLUTE = libc::TIMER_ABSTIME });
 

@@ -25,7 +25,7 @@ const STREAK_MIN: u32 = 16;
 const STREAK_STEPS: u32 = 1 << 22;
 /// A count may take this multiple of the steps of the last one. So a single long round has a limited effect.
 const GROWTH: u32 = 4;
-const INSTRUCTIONS_PER_NANOSECOND: u32 = 3;
+pub(super) const INSTRUCTIONS_PER_NANOSECOND: u32 = 3;
 /// The number of repetitions, as in `rep movsb`, that take as long as an instruction.
 const REPEATS_PER_INSTRUCTION: u32 = 8;
 /// Shorter rounds get their time from the number of their calls.
@@ -168,8 +168,15 @@ impl Kernel {
     pub(super) fn pace_reading(&mut self) {
         let thread = self.threads.current();
         let has_streaks = self.boot.has(KernelBehaviour::TimedBenchmarks);
-        thread.pace.note_place(thread.context.registers.rsp);
-        thread.pace.note_reading(has_streaks.then_some(&mut self.counted_streaks));
+        let (place, pace) = (thread.context.registers.rsp, &mut thread.pace);
+        pace.note_place(place);
+        if !thread.timed_loop.is_growing() {
+            pace.note_reading(has_streaks.then_some(&mut self.counted_streaks));
+        }
+        let has_time = pace.count.is_some() || pace.streak.interval.is_some() || pace.interval > 0;
+        if !has_time && self.boot.has(KernelBehaviour::SelfTimedLoops) {
+            thread.timed_loop.note_reading(place, self.clocks.now);
+        }
     }
 
     /// The same for `rdtsc` and getrusage(2), which earlier versions did not take for clocks.
@@ -194,7 +201,9 @@ impl Kernel {
     /// Like [`Kernel::run_code`] without steps. During a count, it also returns at the end of that, and before a
     /// `reserved` address.
     pub(super) fn resume_or_count(&mut self, reserved: &[u64]) -> Trap {
-        if self.threads.current().pace.count.is_none() {
+        if self.threads.current().timed_loop.is_counting() {
+            return self.count_round(reserved);
+        } else if self.threads.current().pace.count.is_none() {
             return self.run_code(false, reserved);
         }
         let mut stepper = Stepper::new(self.memory);

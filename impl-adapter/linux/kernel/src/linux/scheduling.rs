@@ -108,6 +108,9 @@ impl Kernel {
     /// getcpu(2). A thread runs on the first of its processors.
     pub(super) fn sys_getcpu(&mut self, processor: Pointer<u32>, node: Pointer<u32>) -> CallResult {
         let first = self.scheduling(0)?.processors.trailing_zeros();
+        if self.boot.has(KernelBehaviour::SelfTimedLoops) {
+            self.clocks.now += super::clock::READ_TIME;
+        }
         self.memory.write_optional(
             processor,
             if self.boot.has(KernelBehaviour::ThreadScheduling) { first } else { 0 },

@@ -11,6 +11,7 @@ use super::pace::Pace;
 use super::processes::Id;
 use super::scheduling::Scheduling;
 use super::signals::ThreadSignals;
+use super::timed_loops::TimedLoop;
 use super::{CallResult, Interruption, Kernel, MICROSECOND, NEVER, calls, emit, fail};
 use crate::version::KernelBehaviour;
 use crate::{Nanoseconds, Output};
@@ -83,6 +84,7 @@ pub(super) struct Thread {
     /// See [`Kernel::origin`].
     pub origin: Option<[u64; 2]>,
     pub pace: Pace,
+    pub timed_loop: TimedLoop,
     /// The file whose status its last call has asked for, if a real machine may have it in another state.
     pub doubtful_path: Option<Vec<u8>>,
     pub activity: Activity,
@@ -121,6 +123,7 @@ impl Thread {
             spin_time: 0,
             origin: None,
             pace: Pace::default(),
+            timed_loop: TimedLoop::default(),
             doubtful_path: None,
             activity: Activity::default(),
             sync: None,
@@ -337,7 +340,10 @@ impl Kernel {
     /// The call that the current thread repeats, or else a new one. Returns `None` if it loses its turn first.
     fn next_call(&mut self) -> Option<Call> {
         let repeated = self.threads.current().call.take();
-        repeated.or_else(|| self.run_until_call().filter(|call| !self.stalls_before(call)))
+        repeated.or_else(|| {
+            let call = self.run_until_call()?;
+            (!self.sleeps_before(&call) && !self.stalls_before(&call)).then_some(call)
+        })
     }
 
     /// close(2): a call that blocks keeps the file of its descriptor open.
@@ -387,12 +393,14 @@ impl Kernel {
                 }
                 Trap::ReadCounter => {
                     self.warm_starts.note_draw(self.descriptors.current);
-                    let counter = self.read_counter();
+                    // The instruction cannot be repeated, so it gives the time at the end of the sleep.
+                    let sleep = self.end_round(true);
+                    let counter = self.read_counter() + sleep;
                     let registers = &mut self.threads.current().context.registers;
                     registers.rax = counter & 0xffff_ffff;
                     registers.rdx = counter >> 32;
                     self.pace_counter_reading();
-                    if self.pause_for_pace().is_some() {
+                    if sleep > 0 || self.pause_for_pace().is_some() {
                         self.calls += 1;
                         return None;
                     }
