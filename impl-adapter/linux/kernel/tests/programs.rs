@@ -5,6 +5,8 @@
 
 #[path = "programs/arguments.rs"]
 mod arguments;
+#[path = "programs/daemons.rs"]
+mod daemons;
 #[path = "programs/facilities.rs"]
 mod facilities;
 #[path = "programs/processor.rs"]

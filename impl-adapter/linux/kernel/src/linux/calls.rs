@@ -266,10 +266,12 @@ fn file_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
     }
 }
 
-/// chroot(2). Only root in a container could do it.
+/// chroot(2). Only root in a container could do it, or a daemon that expects to start as root.
 fn refuse_new_root(kernel: &mut Kernel) -> CallResult {
     if kernel.credentials().has(CHANGE_ROOT) {
         kernel.deny("`chroot`".to_owned(), EPERM)
+    } else if kernel.has_service_accounts() {
+        kernel.hide("`chroot`", EPERM)
     } else {
         fail(EPERM)
     }

@@ -2,6 +2,7 @@
 //!
 //! They belong to the process, and not to each thread: libc and Go repeat each change in all threads.
 
+use super::files::PACKAGED_DAEMONS;
 use super::{CallResult, Kernel, fail};
 use crate::User;
 use libc::{EINVAL, EPERM};
@@ -230,6 +231,11 @@ impl Kernel {
         &mut self.processes.current().settings.credentials
     }
 
+    /// Whether the running process sees service accounts as names of its own user; see `files/services.rs`.
+    pub(super) fn has_service_accounts(&self) -> bool {
+        self.boot.has(PACKAGED_DAEMONS) && self.files.containers.current.is_none()
+    }
+
     /// The user and the group of a process. 0 means the running one. One that has ended counts as that.
     pub(super) fn owner_of(&mut self, process: i32) -> [u32; 2] {
         let id = if self.processes.all.contains_key(&process) { process } else { 0 };
@@ -254,15 +260,20 @@ impl Kernel {
         Ok(groups.len())
     }
 
-    /// setgroups(2).
+    /// setgroups(2). Outside of containers, a process may list its own group or none, although Linux would require a
+    /// capability. A daemon does that when it switches to its service account, which is the same user here.
     pub(super) fn sys_setgroups(&mut self, count: u32, list: Pointer<u32>) -> CallResult {
-        if !self.credentials().has(SET_GROUP) {
+        let is_privileged = self.credentials().has(SET_GROUP);
+        if !is_privileged && (count > 1 || !self.has_service_accounts()) {
             return fail(EPERM);
         } else if count as usize > GROUPS_MAX {
             return fail(EINVAL);
         }
         let groups = (0..count as usize).map(|index| self.memory.read(list.at(index)));
         let mut groups = groups.collect::<Result<Vec<u32>, Errno>>()?;
+        if !is_privileged && groups.iter().any(|group| *group != USER) {
+            return fail(EPERM);
+        }
         groups.sort_unstable();
         self.credentials().further_groups = groups.into();
         Ok(())

@@ -17,6 +17,7 @@ mod open;
 mod owners;
 mod paths;
 mod restrictions;
+mod services;
 mod special;
 mod stamps;
 mod survivors;
@@ -27,6 +28,7 @@ pub(super) use content::{OpenFile, Position, WriteFlags};
 pub(super) use copies::remove_folder;
 pub(super) use inotify::Watcher;
 pub(super) use paths::{AtFlags, WORKING_DIRECTORY};
+pub(super) use services::PACKAGED_DAEMONS;
 pub(super) use stamps::Stamps;
 pub(super) use syncs::RunningSync;
 
@@ -53,6 +55,7 @@ const CORRUPTION: usize = 3;
 
 pub(super) struct Files {
     paths: paths::Paths,
+    accounts: services::Accounts,
     pub containers: containers::Containers,
     volumes: volumes::Volumes,
     folder: LocalFolder,
@@ -115,6 +118,7 @@ impl Files {
     pub(super) fn new() -> Files {
         Files {
             paths: paths::Paths::default(),
+            accounts: services::Accounts::default(),
             containers: containers::Containers::default(),
             volumes: volumes::Volumes::default(),
             folder: LocalFolder::new(crate::FOLDER.into()),

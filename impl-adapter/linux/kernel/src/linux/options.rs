@@ -16,6 +16,8 @@ use table::{Support, support};
 
 /// The largest buffer that a program may ask for. It gets twice as much; see socket(7).
 pub(super) const BUFFER_SIZE_MAX: u32 = 4 << 20;
+/// Each link of IPv6 carries packets of this size.
+const IPV6_MTU_MIN: i32 = 1280;
 const UNIX_BUFFER_SIZE: u128 = 212_992;
 
 /// The options that were set, by level and name. Each value holds the bytes of its C type.
@@ -205,6 +207,13 @@ impl Kernel {
                 };
                 let address = from_bytes::<u32>(&request[4..]).ok_or(EINVAL)?;
                 u128::from(address) | interface.map_or(0, |it| it as u128) << 32
+            }
+            // It only says at which size Linux fragments packets, and no program sees fragments.
+            (IPPROTO_IPV6, IPV6_MTU) => {
+                return match from_bytes::<i32>(&bytes) {
+                    Some(0 | IPV6_MTU_MIN..) => Ok(()),
+                    _ => fail(EINVAL),
+                };
             }
             _ => parse_value(level, name, &bytes)?,
         };

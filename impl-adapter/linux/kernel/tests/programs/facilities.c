@@ -64,6 +64,12 @@ static void options(void) {
     SHOW(setsockopt(tcp, IPPROTO_TCP, TCP_CONGESTION, "reno", 4));
     SHOW(getsockopt(tcp, IPPROTO_TCP, TCP_CONGESTION, name, &(socklen_t){sizeof name}));
     puts(name);
+    int udp = socket(AF_INET6, SOCK_DGRAM, 0);
+    SHOW(setsockopt(udp, IPPROTO_IPV6, IPV6_MTU, &(int){1280}, sizeof(int)));
+    SHOW(setsockopt(udp, IPPROTO_IPV6, IPV6_MTU, &(int){0}, sizeof(int)));
+    SHOW(setsockopt(udp, IPPROTO_IPV6, IPV6_MTU, &(int){1279}, sizeof(int)));
+    SHOW(setsockopt(udp, IPPROTO_IPV6, IPV6_MTU, &(int){-1}, sizeof(int)));
+    SHOW(setsockopt(udp, IPPROTO_IPV6, IPV6_MTU, name, 1));
 }
 
 // An address without a port gets one.

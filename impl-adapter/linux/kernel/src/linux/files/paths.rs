@@ -4,6 +4,7 @@
 use super::aliases::Aliases;
 use super::containers::BaseFile;
 use super::restrictions::Restrictions;
+use super::services::{PACKAGED_DAEMONS, ServiceFolder, belongs_to_service, possible_folders};
 use super::special::Special;
 use crate::Boot;
 use crate::linux::arguments::flags;
@@ -112,6 +113,8 @@ struct Mount {
 pub(super) struct Paths {
     /// The first one that has a path decides.
     mounts: Vec<Mount>,
+    /// The start of the real paths of services' directories. `None` if this version of the kernel has none.
+    service_base: Option<Vec<u8>>,
     pub aliases: Aliases,
     /// The names of the real machine that were looked up. They count as constant.
     host: BTreeMap<Vec<u8>, Entry>,
@@ -183,6 +186,7 @@ impl Paths {
                 ..own(format!("/{index}").as_bytes())
             });
         }
+        self.service_base = boot.has(PACKAGED_DAEMONS).then(|| [base, b"/service"].concat());
         self.aliases = Aliases::new(boot);
         self.mounts[0].create()?;
         if boot.container.is_some() {
@@ -190,6 +194,25 @@ impl Paths {
             self.mounts[0].real.extend(crate::FOLDER.as_bytes());
         }
         Ok(boot.folder.join("data"))
+    }
+
+    /// Makes the directories of services on the way to a path private. A machine gets only those that it uses, so other
+    /// packages on the computer do not affect it.
+    fn mount_service_folders(&mut self, path: &[u8]) {
+        for (folder, kind) in possible_folders(path) {
+            let Some(base) = self.service_base.clone() else { return };
+            let shows_host = kind == ServiceFolder::State;
+            if self.is_mount(folder)
+                || *self.host_entry(folder) != Entry::Directory
+                || (shows_host && !belongs_to_service(folder))
+            {
+                continue;
+            }
+            let real = [base, self.mounts.len().to_string().into_bytes()].concat();
+            let mount = Mount { path: folder.to_vec(), real, shows_host, is_created: false };
+            let outer = self.mounts.iter().position(|it| below(folder, &it.path).is_some());
+            self.mounts.insert(outer.unwrap_or(self.mounts.len()), mount);
+        }
     }
 
     /// The path of a file on the real machine.
@@ -227,7 +250,19 @@ impl Paths {
             paths.extend(real.map(|(path, _)| &path[..]));
         }
         let children = paths.into_iter().filter(|path| parent(path) == folder);
-        children.filter_map(|path| split(path).into_iter().next()).collect()
+        let names = children.filter_map(|path| split(path).into_iter().next());
+        names.chain(self.real_state_names(folder)).collect()
+    }
+
+    /// The real names that a folder still shows, if it is the private state directory of a service.
+    fn real_state_names(&self, folder: &[u8]) -> Vec<Vec<u8>> {
+        let is_state = possible_folders(folder).contains(&(folder, ServiceFolder::State));
+        if !is_state || !self.is_mount(folder) {
+            return Vec::new();
+        }
+        let entries = fs::read_dir(as_path(folder)).into_iter().flatten().flatten();
+        let names = entries.map(|entry| entry.file_name().into_vec());
+        names.filter(|name| !self.is_missing_on_host(&[folder, b"/", name].concat())).collect()
     }
 
     pub(super) fn host_entry(&mut self, path: &[u8]) -> &Entry {
@@ -251,6 +286,7 @@ impl Paths {
 
     /// Lets the node have its own file in place of a real one, if that is right in a private folder.
     pub(super) fn hide_host_file(&mut self, path: &[u8]) -> bool {
+        self.mount_service_folders(parent(path));
         let is_private =
             self.mounts.iter().any(|mount| mount.shows_host && mount.path == parent(path));
         let is_hidden = is_private && *self.host_entry(path) == Entry::File;
@@ -280,6 +316,7 @@ impl Paths {
         if self.aliases.real_path(path).is_some() {
             return self.own_path_below_alias(path);
         }
+        self.mount_service_folders(path);
         let index = self.mounts.iter().position(|mount| below(path, &mount.path).is_some())?;
         let rest = &path[self.mounts[index].path.len()..];
         if self.mounts[index].shows_host && !rest.is_empty() {

@@ -7,8 +7,8 @@ mod sockets;
 
 use super::content::Position;
 use super::paths::as_path;
+use super::services::PACKAGED_DAEMONS;
 use crate::linux::assertions::LIBRARY_PATH;
-use crate::linux::credentials::USER;
 use crate::linux::descriptors::{Body, ObjectId};
 use crate::linux::io::Device;
 
@@ -122,11 +122,8 @@ impl Kernel {
     pub(super) fn special_file(&self, path: &[u8]) -> Option<Special> {
         let node = self.boot.node;
         Some(match &*String::from_utf8_lossy(path) {
-            "/etc/passwd" => text(format!(
-                "root:x:0:0:root:/root:/bin/sh\nschism:x:{USER}:{USER}::/schism/tmp:/bin/sh\n\
-                 nobody:x:65534:65534::/nonexistent:/bin/false"
-            )),
-            "/etc/group" => text(format!("root:x:0:\nschism:x:{USER}:\nnogroup:x:65534:")),
+            "/etc/passwd" => text(self.files.accounts.users(self.boot.has(PACKAGED_DAEMONS))),
+            "/etc/group" => text(self.files.accounts.groups(self.boot.has(PACKAGED_DAEMONS))),
             "/etc/nsswitch.conf" => text("passwd: files\ngroup: files\nhosts: files dns"),
             "/etc/hostname" => text(self.host_name()),
             "/etc/machine-id" => text(format!("{node:02x}").repeat(16)),

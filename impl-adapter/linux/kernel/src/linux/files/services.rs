@@ -1,0 +1,160 @@
+//! Gives packaged daemons the accounts and the directories that their packages have created on the real machine.
+//!
+//! A machine has only one ordinary user, so each service account is another name for that user. A daemon that switches
+//! to its account, or gives it a file, then needs no privileges. It also sees the same ids on every computer.
+
+use super::paths::{as_path, below};
+use crate::linux::credentials::USER;
+use crate::version::KernelBehaviour;
+use std::cell::OnceCell;
+use std::collections::BTreeSet;
+use std::fs;
+use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
+
+/// The behaviour of the kernel versions that support packaged daemons.
+pub(crate) const PACKAGED_DAEMONS: KernelBehaviour = KernelBehaviour::OwnRunDirectory;
+
+/// The ids of service accounts and their groups; see `SYS_UID_MAX` in login.defs(5).
+const SERVICE_IDS: Range<u32> = 1..1000;
+/// The names that the kernel defines itself.
+const OWN_NAMES: [&str; 4] = ["root", "schism", "nobody", "nogroup"];
+
+const LOG_FOLDER: &[u8] = b"/var/log";
+const STATE_FOLDERS: [&[u8]; 3] = [b"/var/cache", b"/var/lib", b"/var/spool"];
+/// The number of levels below a state folder at which packages create directories, as in `/var/cache/lighttpd/uploads`.
+const STATE_DEPTH: usize = 2;
+
+/// The contents of `/etc/passwd` and `/etc/group`, without the last line break. Each real file is read at most once.
+#[derive(Default)]
+pub(super) struct Accounts {
+    users: OnceCell<String>,
+    groups: OnceCell<String>,
+}
+
+impl Accounts {
+    pub(super) fn users(&self, has_services: bool) -> &str {
+        self.users.get_or_init(|| {
+            let real = has_services.then(|| read_table("/etc/passwd"));
+            list_users(&real.unwrap_or_default())
+        })
+    }
+
+    pub(super) fn groups(&self, has_services: bool) -> &str {
+        self.groups.get_or_init(|| {
+            if has_services {
+                list_groups(&read_table("/etc/group"))
+            } else {
+                format!("root:x:0:\nschism:x:{USER}:\nnogroup:x:65534:")
+            }
+        })
+    }
+}
+
+/// A file that cannot be read counts as empty.
+fn read_table(path: &str) -> String {
+    String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned()
+}
+
+/// The fields of each service's line in passwd(5) or group(5), sorted by name.
+fn service_rows(table: &str) -> BTreeSet<Vec<&str>> {
+    let is_service = |row: &Vec<&str>| {
+        matches!(row[..], [name, _, id, ..]
+            if !OWN_NAMES.contains(&name) && id.parse().is_ok_and(|id| SERVICE_IDS.contains(&id)))
+    };
+    table.lines().map(|line| line.split(':').collect()).filter(is_service).collect()
+}
+
+/// `schism` precedes the services, so that a lookup by id finds that name.
+fn list_users(real: &str) -> String {
+    let mut lines = vec![
+        "root:x:0:0:root:/root:/bin/sh".to_owned(),
+        format!("schism:x:{USER}:{USER}::/schism/tmp:/bin/sh"),
+        "nobody:x:65534:65534::/nonexistent:/bin/false".to_owned(),
+    ];
+    lines.extend(service_rows(real).iter().filter_map(|row| match row[..] {
+        [name, _, _, _, _, home, shell] => Some(format!("{name}:x:{USER}:{USER}::{home}:{shell}")),
+        _ => None,
+    }));
+    lines.join("\n")
+}
+
+/// Debian puts each service that has no group of its own into `nogroup`, so that counts as a service's group.
+fn list_groups(real: &str) -> String {
+    let services = service_rows(real).into_iter().map(|row| row[0]);
+    let names = ["schism", "nogroup"].into_iter().chain(services);
+    let mut lines = vec!["root:x:0:".to_owned()];
+    lines.extend(names.map(|name| format!("{name}:x:{USER}:")));
+    lines.push("nobody:x:65534:".to_owned());
+    lines.join("\n")
+}
+
+/// The kinds of real directories in which a daemon creates files.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum ServiceFolder {
+    /// A directory in `/var/log`. It starts empty, since the real logs change all the time.
+    Logs,
+    /// A directory for caches, queues or other data, if it belongs to a service account. Its real files stay readable.
+    State,
+}
+
+/// The prefixes of a canonical path that could be directories of a service, the shortest first.
+pub(super) fn possible_folders(path: &[u8]) -> Vec<(&[u8], ServiceFolder)> {
+    let (rest, kind, depth) = if let Some(rest) = below(path, LOG_FOLDER) {
+        (rest, ServiceFolder::Logs, 1)
+    } else if let Some(rest) = STATE_FOLDERS.iter().find_map(|folder| below(path, folder)) {
+        (rest, ServiceFolder::State, STATE_DEPTH)
+    } else {
+        return Vec::new();
+    };
+    let ends = path.len() - rest.len() + 1..=path.len();
+    let ends = ends.filter(|end| path.get(*end).is_none_or(|byte| *byte == b'/'));
+    ends.take(depth).map(|end| (&path[..end], kind)).collect()
+}
+
+/// Whether a real file belongs to a service account. The account that runs Schism does not count: a CI agent keeps its
+/// checkouts in such a directory.
+pub(super) fn belongs_to_service(path: &[u8]) -> bool {
+    fs::symlink_metadata(as_path(path)).is_ok_and(|data| {
+        SERVICE_IDS.contains(&data.uid()) && data.uid() != rustix::process::geteuid().as_raw()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn service_accounts_are_names_of_the_one_user() {
+        let real = "root:x:0:0::/root:/bin/bash\nnsd:secret:104:109:NSD:/var/lib/nsd:/bin/false\n\
+            ann:x:1000:1000::/home/ann:/bin/sh\nnobody:x:99:99::/:/bin/false\nshort:x:5\n\n+";
+        let users = list_users(real);
+        let services: Vec<&str> = users.lines().skip(3).collect();
+        assert_eq!(services, ["nsd:x:1000:1000::/var/lib/nsd:/bin/false"]);
+        assert_eq!(
+            list_groups("root:x:0:\nnsd:x:109:\nadm:x:4:ann\nann:x:1000:\nnogroup:x:65534:"),
+            "root:x:0:\nschism:x:1000:\nnogroup:x:1000:\nadm:x:1000:\nnsd:x:1000:\nnobody:x:65534:"
+        );
+    }
+
+    #[test]
+    fn older_versions_have_no_service_accounts() {
+        let accounts = Accounts::default();
+        assert_eq!(accounts.users(false).lines().count(), 3);
+        assert_eq!(accounts.groups(false), "root:x:0:\nschism:x:1000:\nnogroup:x:65534:");
+    }
+
+    #[test]
+    fn only_the_first_levels_below_var_can_belong_to_a_service() {
+        let folders = |path: &str| -> Vec<String> {
+            let found = possible_folders(path.as_bytes()).into_iter();
+            found.map(|(folder, _)| as_path(folder).display().to_string()).collect()
+        };
+        assert_eq!(folders("/var/log/squid/old/cache.log"), ["/var/log/squid"]);
+        assert_eq!(folders("/var/cache/a/b/c"), ["/var/cache/a", "/var/cache/a/b"]);
+        assert_eq!(folders("/var/lib/nsd"), ["/var/lib/nsd"]);
+        for path in ["/var/log", "/var/lib", "/var/library/a", "/var/www/html", "/"] {
+            assert_eq!(folders(path), [""; 0], "{path}");
+        }
+    }
+}
