@@ -1,8 +1,10 @@
 //! Decodes version 3 of PostgreSQL's protocol. A request is a simple query, or all that is executed before a `Sync`.
 //! Its response ends with `ReadyForQuery`. Messages with passwords are skipped.
 
+mod values;
+
 use super::message::{CONTENT_MAX, Decoder, Messages, Obstacle, Part, Side};
-use super::message::{as_text, keep_start, masked_if, name_or_wildcard, text_or_size};
+use super::message::{keep_start, masked_if, name_or_wildcard, text_or_size};
 use bytes::{Buf, Bytes, BytesMut};
 use postgres_protocol::message::backend::{ErrorResponseBody, Message};
 use schism::explain::format_count;
@@ -10,6 +12,7 @@ use schism::secrets::{MASK, mentions_secret};
 use schism::traffic::{LOGIN, PREPARE};
 use std::collections::VecDeque;
 use tokio_postgres::fallible_iterator::FallibleIterator;
+use values::ValueTypes;
 
 /// Maximum number of prepared statements that are remembered.
 const STATEMENTS_MAX: usize = 256;
@@ -31,6 +34,8 @@ pub(super) struct Postgres {
     skips_sync: bool,
     request: Request,
     response: Response,
+    /// Only updated if the content of messages is kept.
+    types: ValueTypes,
     /// Whether any result had a column with the name of a secret. A prepared statement is described only once.
     has_secret_column: bool,
 }
@@ -86,41 +91,18 @@ fn take_string(body: &mut &[u8]) -> String {
     text
 }
 
-/// The types of binary values are not tracked. Small numbers and UUIDs are recognised by their form.
-fn describe_value(mut value: &[u8]) -> String {
-    match (as_text(value), value.len()) {
-        (None, size @ (2 | 4 | 8)) if value[..size / 2].iter().all(|byte| *byte == 0) => {
-            value.get_uint(size).to_string()
-        }
-        (None, 16) => {
-            [4, 2, 2, 2, 6].map(|size| format!("{:01$x}", value.get_uint(size), 2 * size)).join("-")
-        }
-        _ => text_or_size(value),
-    }
-}
-
-/// Reads the counted values of a `Bind` or a `DataRow`, as far as they are there.
-fn describe_values(mut body: &[u8]) -> String {
-    let values = (0..body.try_get_u16().unwrap_or(0)).map_while(|_| {
-        let Ok(size) = usize::try_from(body.try_get_i32().ok()?) else {
-            return Some("NULL".to_owned());
-        };
-        body.split_off(..size.min(body.len())).map(describe_value)
-    });
-    Vec::from_iter(values).join(", ")
-}
-
 impl Request {
-    fn add(&mut self, sql: &str, parameters: &[u8], out: &Messages) {
+    /// `values` describes the parameters of the statement.
+    fn add(&mut self, sql: &str, values: &str, out: &Messages) {
         let separator = if self.kind.replace(statement_kind(sql)).is_some() { "; " } else { "" };
         if !out.keeps_content {
             return;
         }
-        let (is_secret, values) = (mentions_secret(sql), describe_values(parameters));
+        let is_secret = mentions_secret(sql);
         self.is_secret |= is_secret;
         let mut text = if is_secret { without_literals(sql) } else { sql.to_owned() };
         if !values.is_empty() {
-            text += &format!(" [{}]", masked_if(is_secret, &values));
+            text += &format!(" [{}]", masked_if(is_secret, values));
         }
         keep_start(&mut self.text, format!("{separator}{text}").as_bytes());
         keep_start(&mut self.data, format!("{values} {sql} ").as_bytes());
@@ -129,8 +111,10 @@ impl Request {
 
 impl Postgres {
     fn read_frontend(&mut self, tag: u8, mut body: &[u8], out: &mut Messages) {
+        let values =
+            if out.keeps_content { self.types.read_frontend(tag, body) } else { String::new() };
         match tag {
-            b'Q' => self.request.add(&take_string(&mut body), &[], out),
+            b'Q' => self.request.add(&take_string(&mut body), "", out),
             b'P' => {
                 let name = take_string(&mut body);
                 self.statements.retain(|(other, _)| *other != name);
@@ -139,30 +123,30 @@ impl Postgres {
             }
             b'B' => {
                 let (_portal, name) = (take_string(&mut body), take_string(&mut body));
-                let formats = 2 * usize::from(body.try_get_u16().unwrap_or(0));
                 match self.statements.iter().find(|(other, _)| *other == name) {
-                    Some((_, sql)) => {
-                        self.request.add(sql, body.get(formats..).unwrap_or_default(), out);
-                    }
-                    None => self.request.add(&format!("EXECUTE {name}"), &[], out),
+                    Some((_, sql)) => self.request.add(sql, &values, out),
+                    None => self.request.add(&format!("EXECUTE {name}"), "", out),
                 }
             }
             // The server ignores a `Sync` during a `COPY`, so only one of those around it gets a response.
             b'c' | b'f' => self.skips_sync = self.has_synced && self.request.kind.is_none(),
             b'S' if std::mem::take(&mut self.skips_sync) => return,
-            b'E' | b'F' if self.request.kind.is_none() => self.request.add("EXECUTE", &[], out),
+            b'E' | b'F' if self.request.kind.is_none() => self.request.add("EXECUTE", "", out),
             _ => {}
         }
         if matches!(tag, b'Q' | b'S' | b'F') {
             self.has_synced = tag == b'S';
             if self.request.kind.is_none() {
-                self.request.add(PREPARE, &[], out);
+                self.request.add(PREPARE, "", out);
             }
             self.end_request(out);
         }
     }
 
     fn end_request(&mut self, out: &mut Messages) {
+        if out.keeps_content {
+            self.types.end_request();
+        }
         let Request { kind, text, data, is_secret } = std::mem::take(&mut self.request);
         let describe = || [text, data].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
         out.add(Side::Client, Part::Request { kind: kind.unwrap_or_default() }, describe);
@@ -173,13 +157,16 @@ impl Postgres {
 
     /// `frame` may be cut off.
     fn read_backend(&mut self, frame: &[u8], out: &mut Messages) -> std::io::Result<()> {
+        if out.keeps_content {
+            self.types.read_backend(frame[0], &frame[5..]);
+        }
         let response = &mut self.response;
         match frame[0] {
             b'Z' => self.end_response(false, out),
             b'D' if out.keeps_content && response.rows.len() < CONTENT_MAX => {
                 keep_start(
                     &mut response.rows,
-                    format!(" ({})", describe_values(&frame[5..])).as_bytes(),
+                    format!(" ({})", self.types.describe_row(&frame[5..])).as_bytes(),
                 );
             }
             b'T' if out.keeps_content => {
@@ -269,7 +256,7 @@ impl Decoder for Postgres {
             (Side::Server, _) => self.read_backend(frame, out).or(Err(Obstacle::Malformed))?,
             (_, [0, _, _, _, 0x04, 0xd2, ..]) => self.negotiates_encryption = true,
             (_, [0, ..]) => {
-                self.request.add(LOGIN, &[], out);
+                self.request.add(LOGIN, "", out);
                 self.end_request(out);
             }
             _ => self.read_frontend(frame[0], &frame[5..], out),

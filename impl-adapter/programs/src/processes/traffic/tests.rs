@@ -154,10 +154,36 @@ fn postgres_has_logins_and_prepared_statements() {
         &[
             ["1> LOGIN", "LOGIN"],
             ["1< ok", "ok"],
-            ["2> INSERT t", "insert into \"t\"(a, b) values ($1, $2) [7, NULL]"],
+            ["2> INSERT t", "insert into \"t\"(a, b) values ($1, $2) [<00 00 00 07>, NULL]"],
             ["2< ok", "INSERT 0 1 (x)"],
             ["3> COMMIT", "UPDATE u SET password = '***'; COMMIT;"],
             ["3! error 57P01", "error 57P01 ***"],
+        ],
+    );
+}
+
+#[test]
+fn postgres_decodes_a_binary_value_only_if_its_type_is_known() {
+    // The parameter is an `int4` (23), and the columns are a `float4` (700) and a `date` (1082).
+    let columns = b"T\0\x02a\0\0\0\0\0\0\0\0\0\x02\xbc\0\x04\0\0\0\0\0\0b\0\0\0\0\0\0\0\0\0\x04\x3a\0\x04\0\0\0\0\0\0";
+    let bind = b"B\0s\0\0\x01\0\x01\0\x01\0\0\0\x04\xff\xff\xff\xf9\0\x01\0\x01";
+    let row = b"D\0\x02\0\0\0\x04\x3f\xc0\0\0\0\0\0\x04\0\0\0\x07";
+    assert_decodes(
+        &[
+            b"\0\0\0\x10\0\x03\0\0user\0u\0\0",
+            &tagged(&[b"R\0\0\0\0", b"ZI"]),
+            &tagged(&[b"Ps\0select a, b from t where c = $1\0\0\0", b"DSs\0", b"S"]),
+            &tagged(&[b"1", b"t\0\x01\0\0\0\x17", columns, b"ZI"]),
+            &tagged(&[bind, b"E\0\0\0\0\0", b"S"]),
+            &tagged(&[b"2", row, b"CSELECT 1\0", b"ZI"]),
+        ],
+        &[
+            ["1> LOGIN", "LOGIN"],
+            ["1< ok", "ok"],
+            ["2> PREPARE", "PREPARE"],
+            ["2< ok", "ok"],
+            ["3> SELECT t", "select a, b from t where c = $1 [-7]"],
+            ["3< ok", "1 row (1.5, <00 00 00 07>)"],
         ],
     );
 }
