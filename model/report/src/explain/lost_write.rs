@@ -175,6 +175,8 @@ impl LostWrite {
                 Obstacle::Down => "were sent while they were down",
                 Obstacle::Lost => "were lost",
                 Obstacle::Late => "had not arrived yet",
+                Obstacle::Forgotten if nodes.len() == 1 => "were forgotten when it went down",
+                Obstacle::Forgotten => "were forgotten when they went down",
             };
             format!("the messages to {} {what}", join_nodes(nodes))
         });

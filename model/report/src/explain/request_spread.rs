@@ -9,7 +9,7 @@ use schism_history::id::NodeId;
 use schism_recording::trace::{EventKind, Trace};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Why no message that may carry the request has reached a node.
+/// Why a node cannot know of the request, although messages that may carry it were sent to the node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Obstacle {
     /// They were cut off from the node.
@@ -20,6 +20,8 @@ pub(crate) enum Obstacle {
     Lost,
     /// At least one is still on its way.
     Late,
+    /// At least one arrived, but the node then went down without having written anything.
+    Forgotten,
 }
 
 /// The nodes that a request may have reached at some moment of the run.
@@ -98,8 +100,9 @@ impl RequestSpread {
                 EventKind::Down(_) => {
                     down.insert(node);
                     // The node forgets everything that it has not written to its disk.
-                    if !written.contains(&node) {
-                        spread.reached.remove(&node);
+                    if !written.contains(&node) && spread.reached.remove(&node) {
+                        let obstacle = spread.obstacles.entry(node);
+                        obstacle.and_modify(|obstacle| *obstacle = Obstacle::Forgotten);
                     }
                 }
                 EventKind::Up(_) => {
@@ -109,5 +112,32 @@ impl RequestSpread {
             }
         }
         (!trace.events.is_empty()).then_some(spread)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::explain::test_trace::{TestTrace, n};
+    use schism_core::fault::Nemesis;
+
+    #[test]
+    fn a_message_to_a_node_that_was_down_is_not_late() {
+        for (is_delivered, expected) in [(false, Obstacle::Down), (true, Obstacle::Forgotten)] {
+            let mut run = TestTrace::new(2, Nemesis::default());
+            run.record(1, Some(n(1)), EventKind::Request(0));
+            if !is_delivered {
+                run.record(2, Some(n(2)), EventKind::Down("crashed"));
+            }
+            let message = EventKind::Sent { to: n(2), text: String::new(), lost: None };
+            let sent = run.record(3, Some(n(1)), message).order;
+            if is_delivered {
+                let arrival = EventKind::Delivered { from: n(1), sent, text: String::new() };
+                run.record(4, Some(n(2)), arrival);
+                run.record(5, Some(n(2)), EventKind::Down("crashed"));
+            }
+            let spread = RequestSpread::until(&run.trace, 0, u64::MAX).expect("it has records");
+            assert_eq!(spread.obstacles[&n(2)], expected);
+        }
     }
 }
