@@ -2,7 +2,7 @@
 //! generic, so their code is compiled in this crate, without optimisation.
 
 use crate::explain::failure_context::FailureContext;
-use crate::explain::{self, NextCommands};
+use crate::explain::{self, NextCommands, Report};
 use crate::html_report::{self, Article};
 use schism_core::fact::FactRecord;
 use schism_reference::Timeline;
@@ -15,8 +15,8 @@ pub fn failure_report(
     decisive: Option<&DecisiveMoment>,
     next: &NextCommands,
     columns: usize,
-) -> String {
-    explain::report_of_context(context, decisive, next, columns)
+) -> Report {
+    explain::failure_report::report_entries(context, decisive, next, columns)
 }
 
 /// See [`html_report::failure_article`].

@@ -1,96 +1,97 @@
-//! Shortens a finished report for the terminal. Commands and tests append their own lines to a report, so this works
-//! on its text. It only changes the parts that the tables below name, so a new kind of line is never hidden.
+//! Shortens a report for the terminal. It only changes the entries that the tables below name, so a new kind of
+//! entry is never hidden.
 
-use super::layout::{WIDTH, join_lines, label_lines, labelled, limit_lines, truncate, width};
-use Cut::{Diagram, Join, Line, Lines, MetExpectations, Output, Reasons, Remove, Repeats, Rows};
+use super::entries::topic::{self, BLANK};
+use super::entries::{Entry, Priority, Report};
+use super::layout::{WIDTH, label_lines, labelled, limit_lines, truncate, width};
+use Cut::{Diagram, Examples, Join, Lines, Output, Reasons, Remove, Repeats, Rows};
 
+mod from_text;
 #[cfg(test)]
 mod tests;
 
 /// Number of lines for a failure with up to [`FEW_STEPS`] steps. Each further step adds two.
 pub(super) const FAILURE_LINES: usize = 45;
 pub(super) const FEW_STEPS: usize = 8;
+/// Of a schedule with more steps, only the first and the last [`STEPS_AT_EACH_END`] are printed.
+const STEPS_MAX: usize = 30;
+const STEPS_AT_EACH_END: usize = 10;
 const PASS_LINES: usize = 10;
 /// The quoted output of a node is not cut to fewer lines.
 const EXCERPT_MIN: usize = 8;
-/// The indentation of a line that continues the text behind a label.
-const MARGIN: &str = "            ";
 
-/// A way to save lines. Its text selects the entries that start with it, from the label on.
+/// A way to save lines. Its text is the topic of the entries that it changes.
 #[derive(Clone, Copy)]
 enum Cut {
     Remove(&'static str),
-    /// Removes a line that continues an entry, if it starts with this text.
-    Line(&'static str),
     /// Keeps this number of lines of each entry.
     Lines(&'static str, usize),
     /// Keeps this number of entries, and counts the others.
     Repeats(&'static str, usize),
-    /// Keeps the last events that an entry lists, up to this number.
+    /// Keeps this number of rows, and counts the others. It prefers a high priority, and then a late row.
     Rows(&'static str, usize),
+    /// Like [`Rows`] without the count, for an entry whose text says that its rows are only examples.
+    Examples(&'static str, usize),
     /// Keeps only the main clause of each entry.
     Reasons(&'static str),
-    /// Makes one list of all entries.
+    /// Makes one list of the main clauses of all entries.
     Join(&'static str),
-    /// Removes the expectations of a scenario that were met, and its measurements.
-    MetExpectations,
-    /// Removes the middle of a node's quoted output.
+    /// Omits the middle of a node's quoted output.
     Output,
-    /// Removes rows of a sequence diagram.
-    Diagram,
+    /// Omits rows of a sequence diagram, up to this priority.
+    Diagram(Priority),
 }
 
 /// The labels that only the full report on a failure has.
 const FAILURE_DETAILS: [&str; 9] =
     ["tcp", "start", "promise", "log", "output", "history", "took", "shrunk", "time"];
 
-/// Applied in this order until the report fits.
+/// Applied in this order until the report fits, so the entries at the end have the highest priority.
 const FAILURE_CUTS: &[Cut] = &[
     Remove("trace"),
     Remove("debug"),
     Remove("programs"),
-    MetExpectations,
+    Remove(topic::MET_EXPECTATIONS),
     Repeats("waiting", 2),
     Repeats("unsynced", 3),
-    Remove("also      breaks"),
+    Remove(topic::ALSO_BROKEN),
     Remove("explore"),
-    Rows("compared", 3),
-    Rows("recorded", 3),
-    Remove("found     in case"),
+    Examples("recorded", 3),
+    Remove(topic::CASE_NUMBER),
     Remove("noticed"),
     Remove("sent"),
     Remove("client"),
     Remove("gauges"),
     Remove("restart"),
-    Line("two runs gave the same trace"),
+    Remove(topic::SAME_TRACE),
     Remove("no reply"),
     Remove("explain"),
     Remove("page"),
-    Rows("recorded", 1),
+    Examples("recorded", 1),
     Remove("your log"),
     Remove("rule"),
     Remove("recorded"),
-    Lines("message ", 2),
+    Lines("message", 2),
     Lines("restarts", 1),
     Repeats("disk rule", 1),
     Repeats("waiting", 1),
     Output,
     Remove("facts"),
-    Diagram,
+    Diagram(Priority::Routine),
     // A log line that only the failing run has often names the bug.
+    Rows("compared", 3),
+    Diagram(Priority::Relevant),
     Rows("compared", 1),
-    Remove("compared"),
-    Remove("decided"),
-    Repeats("message ", 1),
-    Remove("lost      at"),
+    Repeats("message", 1),
     Remove("waiting"),
     Remove("disk rule"),
     Repeats("unsynced", 1),
     Remove("restarts"),
-    Remove("also      found"),
+    Remove(topic::ALSO_FOUND),
+    Remove(topic::REPEATED_VERDICT),
+    Remove("compared"),
+    Remove(topic::DECISIVE_MOMENT),
     Remove("details"),
-    Remove("verdict   fails,"),
-    Remove("verdict   same failure,"),
 ];
 
 const PASS_DETAILS: [&str; 2] = ["add next", "own facts"];
@@ -116,201 +117,201 @@ const PASS_CUTS: &[Cut] = &[
     Remove("file"),
 ];
 
-/// Shortens the report on a failure. `details` says where the rest is. The caller may print one more line.
+/// Shortens the text of a report on a failure. `details` says where the rest is. The caller may print one more line.
+///
+/// Prefer [`Report::abridge_within`]: a text does not show the priorities of all rows.
 #[must_use]
 pub fn abridge_failure(report: &str, details: &str) -> String {
-    let mut report = Report::parse(report);
-    let steps = report.select("steps").flat_map(|entry| entry.iter());
-    let steps = steps.filter(|line| line.trim_start().starts_with('@')).count();
-    // The hint goes before the verdict with which `confirm` and `shrink` end.
-    let commands = report.0.iter().position(|entry| starts_with(entry, "replay"));
-    let end = commands.map_or(report.0.len(), |start| report.paragraph(start).end);
-    report.0.insert(end, label_lines("details", [details.to_owned()]));
-    if report.sequence_diagram().is_some() {
-        report.remove_paragraph("     time  ");
-    }
-    // A request can have hundreds of bytes without a space.
-    report.select("sent").flatten().for_each(|line| *line = truncate(line, WIDTH));
-    let limit = FAILURE_LINES + 2 * steps.saturating_sub(FEW_STEPS);
-    report.fit(&FAILURE_DETAILS, FAILURE_CUTS, limit - 1)
+    Report::from_text(report.trim_end()).abridge(details)
 }
 
 /// Shortens the report on a pass. The caller may print one more line.
 #[must_use]
 pub fn abridge_pass(report: &str) -> String {
-    Report::parse(report).fit(&PASS_DETAILS, PASS_CUTS, PASS_LINES - 1)
-}
-
-/// A line, and the lines that continue it.
-type Entry = Vec<String>;
-
-struct Report(Vec<Entry>);
-
-/// Whether an entry starts with this label, or with this label and text. Prose has no padding, so it does not match.
-fn starts_with(entry: &Entry, start: &str) -> bool {
-    entry[0].starts_with(&format!("  {start:<10}"))
-}
-
-/// Whether a line starts with a time such as `0.120 s`.
-fn is_event(line: &str) -> bool {
-    line.split_once(" s  ").is_some_and(|(time, _)| time.trim().parse::<f64>().is_ok())
-}
-
-/// The text behind the label, on one line.
-fn text_of(entry: &Entry) -> String {
-    let lines = entry.iter().filter_map(|line| line.get(MARGIN.len()..));
-    lines.map(str::trim).collect::<Vec<&str>>().join(" ")
-}
-
-/// The start of a text, up to the words that introduce a reason or advice. The correction of a typo stays.
-fn main_clause(text: &str) -> &str {
-    if text.contains("did you mean") {
-        return text;
-    }
-    let ends = ["; ", ", since ", ", which ", ", for lack ", ". To "].map(|end| text.find(end));
-    // Other colons introduce the things that the text is about, or what a run has shown.
-    let colon = text.find(": ").filter(|_| text.contains("checked: "));
-    &text[..ends.into_iter().chain([colon]).flatten().min().unwrap_or(text.len())]
+    Report::from_text(report.trim_end()).fit(&PASS_DETAILS, PASS_CUTS, PASS_LINES - 1)
 }
 
 impl Report {
-    fn parse(text: &str) -> Report {
-        let mut entries: Vec<Entry> = Vec::new();
-        for line in text.trim_end().lines() {
-            let is_continued = |last: &&mut Entry| {
-                let has_events = starts_with(last, "compared") || starts_with(last, "recorded");
-                !last[0].is_empty() && line.starts_with(MARGIN) || has_events && is_event(line)
-            };
-            match entries.last_mut().filter(is_continued) {
-                Some(last) => last.push(line.to_owned()),
-                None => entries.push(vec![line.to_owned()]),
+    /// Like [`abridge_failure`], for a `text` that contains this report. The text may have another headline, and
+    /// further lines before and after the report.
+    #[must_use]
+    pub fn abridge_within(&self, text: &str, details: &str) -> String {
+        let body = self.entries.iter().skip_while(|entry| entry.topic != BLANK).skip(1);
+        let mut body = Report { entries: body.cloned().collect() };
+        body.entries.pop_if(|entry| entry.topic == BLANK);
+        match text.trim_end().split_once(body.to_string().trim_end()) {
+            Some((before, after)) if !body.entries.is_empty() => {
+                let after = Report::from_text(after.strip_prefix('\n').unwrap_or(after));
+                let entries = [Report::from_text(before).entries, body.entries, after.entries];
+                Report { entries: entries.concat() }.abridge(details)
             }
+            _ => abridge_failure(text, details),
         }
-        Report(entries)
     }
 
-    fn fit(mut self, details: &[&'static str], cuts: &[Cut], limit: usize) -> String {
-        details.iter().for_each(|label| self.apply(Remove(label), 0));
+    fn abridge(mut self, details: &str) -> String {
+        // The hint goes before the verdict with which `confirm` and `shrink` end.
+        let hint = Entry::new("details", label_lines("details", [details.to_owned()]));
+        self.entries.insert(self.end_of_paragraph("replay"), hint);
+        if self.has(topic::DIAGRAM) {
+            self.remove(topic::TIMELINE);
+        }
+        // A request can have hundreds of bytes without a space.
+        for line in self.select("sent").flat_map(|entry| &mut entry.lines) {
+            *line = truncate(line, WIDTH);
+        }
+        self.shorten_schedule();
+        let steps = self.select("steps").flat_map(|entry| &entry.rows);
+        let steps = steps.filter(|row| !row.is_omitted).count();
+        let limit = FAILURE_LINES + 2 * steps.saturating_sub(FEW_STEPS);
+        self.fit(&FAILURE_DETAILS, FAILURE_CUTS, limit - 1)
+    }
+
+    fn fit(mut self, details: &[&str], cuts: &[Cut], limit: usize) -> String {
+        for label in details {
+            self.remove(label);
+        }
         for cut in cuts {
-            match self.0.iter().map(Vec::len).sum::<usize>().saturating_sub(limit) {
+            match self.lines().len().saturating_sub(limit) {
                 0 => break,
                 surplus => self.apply(*cut, surplus),
             }
         }
-        join_lines(&self.0.concat()).trim_end().to_owned()
+        self.to_string().trim_end().to_owned()
     }
 
-    fn select(&mut self, start: &'static str) -> impl Iterator<Item = &mut Entry> {
-        self.0.iter_mut().filter(move |entry| starts_with(entry, start))
+    fn has(&self, topic: &str) -> bool {
+        self.entries.iter().any(|entry| entry.topic == topic)
+    }
+
+    fn select(&mut self, topic: &'static str) -> impl Iterator<Item = &mut Entry> {
+        self.entries.iter_mut().filter(move |entry| entry.topic == topic)
+    }
+
+    fn remove(&mut self, topic: &str) {
+        self.entries.retain(|entry| entry.topic != topic);
+        self.entries.dedup_by(|one, other| one.topic == BLANK && other.topic == BLANK);
+    }
+
+    /// Keeps the first entries with this topic, up to the number `kept`. Returns the others.
+    fn remove_repeats(&mut self, topic: &str, kept: usize) -> Vec<Entry> {
+        let mut seen = 0;
+        let is_repeat = |entry: &mut Entry| {
+            seen += usize::from(entry.topic == topic);
+            entry.topic == topic && seen > kept
+        };
+        self.entries.extract_if(.., is_repeat).collect()
     }
 
     fn apply(&mut self, cut: Cut, surplus: usize) {
         match cut {
-            Remove(start) => self.select(start).for_each(Vec::clear),
-            Line(start) => {
-                let start = format!("{MARGIN}{start}");
-                self.0.iter_mut().for_each(|entry| entry.retain(|line| !line.starts_with(&start)));
+            Remove(topic) => self.remove(topic),
+            Lines(topic, count) => {
+                for entry in self.select(topic) {
+                    entry.lines = limit_lines(std::mem::take(&mut entry.lines), count, WIDTH);
+                }
             }
-            Lines(start, count) => {
-                self.select(start).for_each(|it| *it = limit_lines(it.clone(), count, WIDTH));
+            Repeats(topic, count) => {
+                let repeats = self.remove_repeats(topic, count);
+                if let Some(last) = self.select(topic).last() {
+                    last.removed += repeats.iter().map(|entry| 1 + entry.removed).sum::<usize>();
+                }
             }
-            Repeats(start, count) => self.count_repeats(start, count),
-            Rows(start, count) => {
-                for entry in self.select(start) {
-                    let events = entry.iter().filter(|line| is_event(line)).count();
-                    entry.drain(entry.len() - events..entry.len() - events.min(count));
+            Rows(topic, count) => {
+                // The count takes a line, too.
+                let saves_lines = |it: &&mut Entry| it.rows.len() + it.removed.min(1) > count + 1;
+                for entry in self.select(topic).filter(saves_lines) {
+                    entry.removed += entry.keep_rows(count);
+                }
+            }
+            Examples(topic, count) => {
+                for entry in self.select(topic) {
+                    entry.keep_rows(count);
                 }
             }
             Reasons(label) => {
                 for entry in self.select(label) {
-                    *entry = labelled(label, main_clause(&text_of(entry)), usize::MAX);
+                    entry.lines = labelled(label, &entry.main_clause, usize::MAX);
                 }
             }
             Join(label) => {
-                let texts: Vec<String> = self.select(label).map(|it| text_of(it)).collect();
-                let mut list = labelled(label, &texts.join(" · "), usize::MAX);
-                self.select(label).for_each(|entry| *entry = std::mem::take(&mut list));
+                let clauses = Vec::from_iter(self.select(label).map(|it| it.main_clause.clone()));
+                self.remove_repeats(label, 1);
+                for entry in self.select(label) {
+                    entry.lines = labelled(label, &clauses.join(" · "), usize::MAX);
+                }
             }
-            MetExpectations => {
-                self.remove_paragraph("  rate      ");
-                self.0.retain(|it| !it[0].get(9..).is_some_and(|end| end.starts_with(" s ✓ ")));
-            }
-            Output => self.shorten_output(surplus),
-            Diagram => self.shorten_diagram(surplus),
-        }
-        self.0.retain(|entry| !entry.is_empty());
-        self.0.dedup_by(|one, other| one[0].is_empty() && other[0].is_empty());
-    }
-
-    fn count_repeats(&mut self, label: &'static str, kept: usize) {
-        let mut more = 0;
-        for (index, entry) in self.select(label).enumerate() {
-            // An earlier cut may have counted some already.
-            let last = entry.last().and_then(|line| line.trim().strip_prefix("⋮ "));
-            let counted = last.and_then(|text| text.strip_suffix(" more")?.parse::<usize>().ok());
-            if index >= kept {
-                more += 1 + counted.unwrap_or(0);
-                entry.clear();
+            Output => self.select(topic::OUTPUT).for_each(|it| it.shorten_output(surplus)),
+            Diagram(priority) => {
+                self.select(topic::DIAGRAM).for_each(|it| it.shorten_diagram(priority, surplus));
             }
         }
-        self.0.retain(|entry| !entry.is_empty());
-        if let Some(last) = self.select(label).last().filter(|_| more > 0) {
-            last.push(format!("{MARGIN}⋮ {more} more"));
+    }
+
+    /// Omits the middle of a long schedule, and points to the file that has all steps.
+    fn shorten_schedule(&mut self) {
+        if self.select("steps").all(|entry| entry.rows.len() <= STEPS_MAX) {
+            return;
+        }
+        let full_list = if self.has("saved") {
+            "the file named at `saved`"
+        } else if self.has("replay") && !self.has("reproduce") {
+            "the file named at `replay`"
+        } else {
+            "the full report"
+        };
+        // This command has the whole schedule on one line.
+        self.remove("reproduce");
+        for entry in self.select("steps").filter(|entry| entry.rows.len() > STEPS_MAX) {
+            entry.full_list = full_list;
+            entry.omit(STEPS_AT_EACH_END..entry.rows.len() - STEPS_AT_EACH_END);
+        }
+    }
+}
+
+impl Entry {
+    fn omit(&mut self, rows: std::ops::Range<usize>) {
+        for row in &mut self.rows[rows] {
+            row.is_omitted = true;
         }
     }
 
-    /// The entries from the one at `start` to the next empty line.
-    fn paragraph(&self, start: usize) -> std::ops::Range<usize> {
-        start..start + self.0[start..].iter().take_while(|entry| !entry[0].is_empty()).count()
-    }
-
-    fn remove_paragraph(&mut self, start: &str) {
-        if let Some(first) = self.0.iter().position(|entry| entry[0].starts_with(start)) {
-            self.0.drain(self.paragraph(first));
+    /// Removes the oldest rows of the lowest priority until `count` are left. Returns the number of removed rows.
+    fn keep_rows(&mut self, count: usize) -> usize {
+        let surplus = self.rows.len().saturating_sub(count);
+        for _ in 0..surplus {
+            let lowest = (0..self.rows.len()).min_by_key(|index| self.rows[*index].priority);
+            self.rows.remove(lowest.unwrap_or_default());
         }
-    }
-
-    /// The position of its headings. No other paragraph starts with their indentation and continues with an event.
-    fn sequence_diagram(&self) -> Option<usize> {
-        self.0.windows(2).position(|pair| pair[0][0].starts_with(MARGIN) && is_event(&pair[1][0]))
+        surplus
     }
 
     /// Keeps both ends, since some languages print the error before its stack, and others after it.
     fn shorten_output(&mut self, surplus: usize) {
-        let is_start = |pair: &[Entry]| pair[0][0].is_empty() && pair[1][0].starts_with("    ");
-        let Some(start) = self.0.windows(2).position(is_start).map(|at| at + 1) else { return };
-        let range = self.paragraph(start);
-        let mut lines = self.0[range.clone()].concat();
-        let is_diagram =
-            lines[0].starts_with("     time  ") || self.sequence_diagram() == Some(start);
-        let kept = lines.len().saturating_sub(surplus + 1).max(EXCERPT_MIN);
-        if !is_diagram && kept + 1 < lines.len() {
-            let gap = format!("    ⋮ {} more lines", lines.len() - kept);
-            lines.splice(kept - kept / 3..lines.len() - kept / 3, [gap]);
-            self.0.splice(range, [lines]);
+        let count = self.rows.len();
+        let kept = count.saturating_sub(surplus + 1).max(EXCERPT_MIN);
+        if kept + 1 < count {
+            self.omit(kept - kept / 3..count - kept / 3);
         }
     }
 
-    /// Cuts long rows to one line, and then removes the oldest messages that arrived normally.
-    fn shorten_diagram(&mut self, mut surplus: usize) {
-        let Some(start) = self.sequence_diagram() else { return };
-        let range = self.paragraph(start + 1);
-        let rows = &mut self.0[range];
-        for row in rows.iter_mut().filter(|row| row.len() > 1) {
-            if surplus > 0 {
-                surplus = surplus.saturating_sub(row.len() - 1);
-                *row = limit_lines(row.clone(), 1, width(&row[0]).max(WIDTH));
+    /// Cuts long rows to one line, and then omits the oldest rows up to this priority.
+    fn shorten_diagram(&mut self, priority: Priority, surplus: usize) {
+        let goal = self.render().len().saturating_sub(surplus);
+        let mut left = surplus;
+        for row in self.rows.iter_mut().filter(|row| row.lines.len() > 1) {
+            if left > 0 {
+                left = left.saturating_sub(row.lines.len() - 1);
+                row.lines = limit_lines(row.lines.clone(), 1, width(&row.lines[0]).max(WIDTH));
             }
         }
-        let is_plain = |row: &Entry| {
-            is_event(&row[0]) && !row[0].contains(['✗', '●', '┄']) && !row[0].contains("  [")
-        };
-        for run in rows.chunk_by_mut(|one, next| is_plain(one) && is_plain(next)) {
-            let count = run.len().min(surplus + 1);
-            if count > 1 {
-                run[..count].iter_mut().for_each(Vec::clear);
-                run[0] = vec![format!("{MARGIN}⋮ {count} more rows")];
-                surplus -= count - 1;
+        // The mark takes a line, so only neighbouring rows are worth omitting.
+        for next in 1..self.rows.len() {
+            let pair = next - 1..next + 1;
+            if self.rows[pair.clone()].iter().all(|row| row.priority <= priority)
+                && self.render().len() > goal
+            {
+                self.omit(pair);
             }
         }
     }

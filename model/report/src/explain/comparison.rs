@@ -5,9 +5,10 @@
 //! only in their numbers.
 
 use super::describe::format_count;
+use super::entries::Priority;
 use super::failure_context::FailureContext;
 use super::full_run::EventPrinter;
-use super::log_line::{is_own_warning, is_warning, pattern, shorten_line};
+use super::log_line::{is_own_note, is_own_warning, is_warning, pattern, shorten_line};
 use schism_core::node::Node;
 use schism_history::id::NodeId;
 use schism_history::time::Time;
@@ -90,13 +91,14 @@ impl Comparison {
         )
     }
 
-    /// At most `count` of the events, each with its time and in their order. Warnings are preferred, then the
-    /// nodes of the failure, then early events, since the later ones often follow from them.
+    /// At most `count` of the events in their order, each with its time and its priority. Warnings are preferred,
+    /// then the nodes of the failure, then early events, since the later ones often follow from them. Schism's own
+    /// notes only fill the room that is left.
     pub(crate) fn examples<N: Node>(
         &self,
         context: &FailureContext<'_, N>,
         count: usize,
-    ) -> Vec<(Time, String)> {
+    ) -> Vec<(Time, String, Priority)> {
         let printer = EventPrinter::new(&context.counterexample.schedule, context.trace);
         let involved = context.involved_nodes();
         let is_last_output = context.last_output_filter();
@@ -113,7 +115,8 @@ impl Comparison {
                 kind => (false, printer.describe(record.node, kind)),
             };
             if seen.insert((node, pattern(&text))) {
-                let rank = (!is_urgent, !involved.contains(&node), index);
+                let is_note = priority_of(record) == Priority::Routine;
+                let rank = (is_note, !is_urgent, !involved.contains(&node), index);
                 lists[usize::from(is_log(record))]
                     .push((rank, format!("{} {text}", printer.name(node))));
             }
@@ -126,10 +129,17 @@ impl Comparison {
         let mut chosen: Vec<(usize, String)> =
             lines.into_iter().chain(files).map(|((.., index), text)| (index, text)).collect();
         chosen.sort();
-        chosen
-            .into_iter()
-            .map(|(index, text)| (context.trace.events[index].at.time, text))
-            .collect()
+        let events = chosen.into_iter().map(|(index, text)| (&context.trace.events[index], text));
+        events.map(|(record, text)| (record.at.time, text, priority_of(record))).collect()
+    }
+}
+
+/// A line that a program has printed says more than a file operation, and that more than a note of Schism.
+fn priority_of(record: &EventRecord) -> Priority {
+    match &record.kind {
+        EventKind::Log { text, .. } if is_own_note(text) => Priority::Routine,
+        EventKind::Log { .. } => Priority::Decisive,
+        _ => Priority::Relevant,
     }
 }
 

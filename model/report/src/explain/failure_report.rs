@@ -7,10 +7,11 @@
 use super::abridge::{FAILURE_LINES, FEW_STEPS};
 use super::decisive_moment::decisive_moments;
 use super::describe::{format_count, format_duration, format_number};
+use super::entries::{Entry, Priority, Report, Row, topic};
 use super::failure_context::{FailureContext, OpOf};
 use super::late_messages::LateMessage;
 use super::layout::{
-    WIDTH, fold, fold_at, join_lines, label_lines, labelled, limit_lines, truncate, wrap_whole,
+    WIDTH, fold, fold_at, label_lines, labelled, limit_lines, truncate, wrap_whole,
 };
 use super::log_line::is_own_warning;
 use super::sequence::Sequence;
@@ -91,114 +92,142 @@ pub fn report_of_context<N: Node>(
     next: &NextCommands,
     columns: usize,
 ) -> String {
+    report_entries(context, decisive, next, columns).to_string()
+}
+
+/// The entries of [`report_of_context`].
+pub(crate) fn report_entries<N: Node>(
+    context: &FailureContext<'_, N>,
+    decisive: Option<&DecisiveMoment>,
+    next: &NextCommands,
+    columns: usize,
+) -> Report {
     let (counterexample, trace) = (context.counterexample, context.trace);
-    let is_program = trace.remarks.programs.is_some();
     let columns = columns.clamp(WIDTH, COLUMNS_MAX);
-    let mut lines_above = opening_lines(context);
+    let mut report = opening(context);
     let steps = counterexample.schedule.steps.len();
-    let picture_max = match FAILURE_LINES.saturating_sub(lines_above.len() + steps + ENDING_LINES) {
-        room if steps <= FEW_STEPS => room.clamp(PICTURE_MIN + steps, PICTURE_MAX),
-        _ => PICTURE_MAX,
-    };
-    lines_above.extend(Sequence::of(context).iter().flat_map(|sequence| sequence.lines(columns)));
-    let mut lines_below = vec![String::new()];
-    lines_below.extend(program_sections::evidence_lines(context, columns));
+    let picture_max =
+        match FAILURE_LINES.saturating_sub(report.lines().len() + steps + ENDING_LINES) {
+            room if steps <= FEW_STEPS => room.clamp(PICTURE_MIN + steps, PICTURE_MAX),
+            _ => PICTURE_MAX,
+        };
+    if let Some(sequence) = Sequence::of(context) {
+        sequence.add_to(&mut report, columns);
+    }
+    let timeline_position = report.entries.len();
+    report.add_blank_line();
+    program_sections::add_evidence(&mut report, context, columns);
+    add_causes(&mut report, context, decisive);
+    report.add_blank_line();
+    program_sections::add_tested(&mut report, context);
+    let noise_faults = trace.noise_faults.len();
+    report.add_entry(schedule_entry(&counterexample.schedule, &trace.steps, noise_faults));
+    add_confidence(&mut report, counterexample);
+    add_cost(&mut report, counterexample);
+    add_commands(&mut report, next);
+
+    let is_program = trace.remarks.programs.is_some();
+    let room = (LINES_MAX - 1).saturating_sub(report.lines().len());
+    let room = if is_program { picture_max } else { room.clamp(PICTURE_MIN, picture_max) };
+    let timeline = timeline::timeline_lines(context, decisive, room, columns);
+    let timeline = timeline.iter().map(|line| truncate(line, columns)).collect();
+    report.entries.insert(timeline_position, Entry::new(topic::TIMELINE, timeline));
+    report
+}
+
+/// Adds the paragraph on the causes of the failure and the rule that it breaks.
+fn add_causes<N: Node>(
+    report: &mut Report,
+    context: &FailureContext<'_, N>,
+    decisive: Option<&DecisiveMoment>,
+) {
+    let (counterexample, programs) = (context.counterexample, &context.trace.remarks.programs);
     for (label, text) in context.needed_messages.iter().map(LateMessage::describe) {
-        lines_below.extend(labelled(label, &text, usize::MAX));
+        report.add_labelled(label, &text, usize::MAX);
     }
     for text in super::message_chain::describe_message_chain(context) {
-        lines_below.extend(labelled("message", &text, usize::MAX));
+        report.add_labelled("message", &text, usize::MAX);
     }
-    for (label, text) in decisive.iter().flat_map(|found| decisive_moments(context, found)) {
-        lines_below.extend(labelled(label, &text, usize::MAX));
+    if let Some([decided, noticed]) = decisive.map(|found| decisive_moments(context, found)) {
+        report.add(topic::DECISIVE_MOMENT, labelled(decided.0, &decided.1, usize::MAX));
+        report.add_labelled(noticed.0, &noticed.1, usize::MAX);
     }
     if let Some(split) = super::split_writes::describe_split_write(context) {
         // A fault is the more likely cause, so the abridged report then leaves this out.
         let mut actions = counterexample.schedule.steps.iter().map(|step| &step.action);
         let has_faults = actions.any(|action| matches!(action, Action::Fault(_)));
-        lines_below.extend(labelled(if has_faults { "tcp" } else { "hint" }, &split, usize::MAX));
+        report.add_labelled(if has_faults { "tcp" } else { "hint" }, &split, usize::MAX);
     }
     if counterexample.violation.failure.property == TEST_PROPERTY
         && counterexample.schedule.steps.is_empty()
     {
-        lines_below.extend(labelled("hint", PATH_HINT, usize::MAX));
+        report.add_labelled("hint", PATH_HINT, usize::MAX);
     }
-    lines_below.extend(labelled("rule", &counterexample.violation.rule, 4));
-    lines_below.extend(labelled("facts", &context.fact_advice().unwrap_or_default(), usize::MAX));
-    lines_below.extend(labelled("harm", context.harm.as_deref().unwrap_or_default(), usize::MAX));
+    report.add_labelled("rule", &counterexample.violation.rule, 4);
+    report.add_labelled("facts", &context.fact_advice().unwrap_or_default(), usize::MAX);
+    report.add_labelled("harm", context.harm.as_deref().unwrap_or_default(), usize::MAX);
     for other in &context.also_broken {
         // With other nodes, these are mostly effects of the first failure.
-        let details = if is_program { format!("; {}", other.explanation) } else { String::new() };
-        lines_below.extend(labelled("also", &format!("breaks {}{details}", other.failure), 5));
+        let details =
+            if programs.is_some() { format!("; {}", other.explanation) } else { String::new() };
+        let text = format!("breaks {}{details}", other.failure);
+        report.add(topic::ALSO_BROKEN, labelled("also", &text, 5));
     }
-    lines_below.extend(gauge_lines(context));
-    match &trace.remarks.programs {
-        Some(programs) => lines_below.extend(labelled("observed", &programs.caveats.join(" "), 4)),
-        None => lines_below.extend(log_lines(context)),
+    report.add("gauges", gauge_lines(context));
+    match programs {
+        Some(programs) => report.add_labelled("observed", &programs.caveats.join(" "), 4),
+        None => report.add("your log", log_lines(context)),
     }
-    lines_below.push(String::new());
-    lines_below.extend(program_sections::tested_lines(context));
-    lines_below.extend(schedule_lines(
-        &counterexample.schedule,
-        &trace.steps,
-        trace.noise_faults.len(),
-    ));
-    lines_below.extend(confidence_lines(counterexample));
-    lines_below.extend(cost_lines(counterexample));
-    lines_below.extend(command_lines(next));
-
-    let room = (LINES_MAX - 1).saturating_sub(lines_above.len() + lines_below.len());
-    let room = if is_program { picture_max } else { room.clamp(PICTURE_MIN, picture_max) };
-    let mut lines = lines_above;
-    let timeline = timeline::timeline_lines(context, decisive, room, columns);
-    lines.extend(timeline.iter().map(|line| truncate(line, columns)));
-    lines.extend(lines_below);
-    join_lines(&lines)
 }
 
 /// The headline and the explanation.
-fn opening_lines<N: Node>(context: &FailureContext<'_, N>) -> Vec<String> {
+fn opening<N: Node>(context: &FailureContext<'_, N>) -> Report {
     let Counterexample { name, violation, .. } = context.counterexample;
-    let mut lines = failure_headline(name, violation);
-    lines.push(String::new());
+    let mut report = Report::default();
+    report.add(topic::TEXT, failure_headline(name, violation));
+    report.add_blank_line();
     // Lines after the first are a table, or the output of a node.
     let (explanation, table) =
         violation.explanation.split_once('\n').unwrap_or((&violation.explanation, ""));
+    let indent = |lines: Vec<String>| Vec::from_iter(lines.iter().map(|line| format!("  {line}")));
     let explanation = limit_lines(wrap_whole(explanation, WIDTH - 4), TABLE_MAX, WIDTH - 4);
-    lines.extend(explanation.iter().map(|line| format!("  {line}")));
-    let add_paragraph = |lines: &mut Vec<String>, text: &str| {
-        lines.push(String::new());
-        lines.extend(wrap_whole(text, WIDTH - 4).iter().map(|line| format!("  {line}")));
+    report.add(topic::TEXT, indent(explanation));
+    let add_paragraph = |report: &mut Report, text: &str| {
+        report.add_blank_line();
+        report.add(topic::TEXT, indent(wrap_whole(text, WIDTH - 4)));
     };
     if let Some(lost) = &context.lost_write {
-        add_paragraph(&mut lines, &lost.explain());
+        add_paragraph(&mut report, &lost.explain());
     }
-    lines.extend((!table.is_empty()).then(String::new));
-    if context.trace.remarks.programs.is_some() {
-        let rows = table.lines().take(QUOTE_MAX);
-        lines.extend(rows.flat_map(|line| fold_at(&format!("    {line}"), WIDTH)));
+    if !table.is_empty() {
+        report.add_blank_line();
+    }
+    let lines = table.lines().map(|line| format!("    {line}"));
+    let lines: Vec<String> = if context.trace.remarks.programs.is_some() {
+        lines.take(QUOTE_MAX).flat_map(|line| fold_at(&line, WIDTH)).collect()
     } else {
-        let rows = table.lines().take(TABLE_MAX);
-        lines.extend(rows.map(|line| truncate(&format!("    {line}"), WIDTH)));
-    }
+        lines.take(TABLE_MAX).map(|line| truncate(&line, WIDTH)).collect()
+    };
+    let rows = lines.into_iter().map(|line| Row::new(Priority::Routine, vec![line]));
+    report.add_entry(Entry::new(topic::OUTPUT, Vec::new()).with_rows(rows));
     let observation = observe(context.trace, context.counterexample.schedule.nodes);
     if let Some(symptoms) = Symptoms::of(violation, &observation)
         && !symptoms.detail().is_empty()
     {
-        lines.push(String::new());
-        lines.extend(symptoms.report_lines());
+        report.add_blank_line();
+        report.add(topic::TEXT, symptoms.report_lines());
     }
     for cause in
         context.set_up_cause.iter().chain(&super::stalled_threads::describe_stalls(context))
     {
-        add_paragraph(&mut lines, cause);
+        add_paragraph(&mut report, cause);
     }
-    lines.push(String::new());
-    lines
+    report.add_blank_line();
+    report
 }
 
-/// The commands to run next. They are never wrapped, however long they are.
-fn command_lines(next: &NextCommands) -> Vec<String> {
+/// Adds the commands to run next. They are never wrapped, however long they are.
+fn add_commands(report: &mut Report, next: &NextCommands) {
     let commands = [
         ("replay", &next.rerun),
         ("reproduce", &next.reproduce),
@@ -207,11 +236,10 @@ fn command_lines(next: &NextCommands) -> Vec<String> {
         ("saved", &next.saved_at),
         ("page", &next.page),
     ];
-    let mut lines = vec![String::new()];
+    report.add_blank_line();
     for (label, command) in commands {
-        lines.extend(command.as_ref().map(|command| format!("  {label:<10}{command}")));
+        report.add(label, label_lines(label, command.clone()));
     }
-    lines
 }
 
 /// Maximum number of lines with the values of gauges.
@@ -227,7 +255,7 @@ fn gauge_lines<N: Node>(context: &FailureContext<'_, N>) -> Vec<String> {
 
 /// Maximum number of lines from the nodes' own log.
 const LOGS_MAX: usize = 3;
-/// A schedule with more steps is shortened in the middle. No generated one has that many.
+/// Even the full report omits the middle of a schedule with more steps.
 const STEPS_MAX: usize = 1_000;
 
 /// Log lines of the nodes concerned, up to the failure: those written at the moment when a node did
@@ -272,11 +300,11 @@ enum LogPriority {
 
 /// The schedule as text, with the node that each role resolved to, and the reason if a step had no
 /// effect.
-pub(crate) fn schedule_lines<Op: Display>(
+pub(super) fn schedule_entry<Op: Display>(
     schedule: &Schedule<Op>,
     records: &[StepRecord],
     noise_faults: usize,
-) -> Vec<String> {
+) -> Entry {
     let text = schedule.to_string();
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
     let first = lines.len().saturating_sub(schedule.steps.len());
@@ -287,20 +315,21 @@ pub(crate) fn schedule_lines<Op: Display>(
         }
     }
     let steps = lines.split_off(first);
-    let mut lines = fold(&lines.join(" "));
-    lines.extend(elide_middle(steps).iter().flat_map(|line| fold(line)));
+    let header = label_lines("steps", fold(&lines.join(" ")));
+    let mut footer = Vec::new();
     if schedule.steps.iter().any(counts_effects) {
-        lines.push(
+        footer.push(
             "# an effect is one send, response, write, sync, timer or trace event".to_owned(),
         );
     }
     if schedule.noise.is_some() {
-        lines.push(format!(
+        footer.push(format!(
             "(random noise affected {})",
             format_count(noise_faults as u64, "message")
         ));
     }
-    label_lines("steps", lines)
+    let footer = label_lines("", footer);
+    Entry { footer, ..Entry::new("steps", header) }.with_rows(step_rows(&steps))
 }
 
 /// Whether the text of a step has the words `after effect N`, which a report must explain.
@@ -368,29 +397,28 @@ pub fn ineffective_steps<Op: Display>(
     label_lines("no effect", reasons.iter().flat_map(|reason| fold(reason)))
 }
 
-fn elide_middle(mut lines: Vec<String>) -> Vec<String> {
-    if lines.len() > STEPS_MAX {
+fn step_rows(steps: &[String]) -> Vec<Row> {
+    let row = |step: &String| Row::new(Priority::Decisive, label_lines("", fold(step)));
+    let mut rows = Vec::from_iter(steps.iter().map(row));
+    if rows.len() > STEPS_MAX {
         let head = STEPS_MAX * 2 / 3;
         let tail = STEPS_MAX - head - 1;
-        let omitted = lines.len() - head - tail;
-        let gap = format!("  ⋮ {}", format_count(omitted as u64, "more step"));
-        lines.splice(head..head + omitted, [gap]);
+        let count = rows.len() - head - tail;
+        let gap = format!("  ⋮ {}", format_count(count as u64, "more step"));
+        rows.splice(head..head + count, [Row { count, ..row(&gap) }]);
     }
-    lines
+    rows
 }
 
-/// How certain the counterexample is: whether it is minimal, whether it is reproducible, and
+/// Adds how certain the counterexample is: whether it is minimal, whether it is reproducible, and
 /// whether it depends on exact times.
-pub(crate) fn confidence_lines<Op>(counterexample: &Counterexample<Op>) -> Vec<String> {
+fn add_confidence<Op>(report: &mut Report, counterexample: &Counterexample<Op>) {
     let confidence = &counterexample.confidence;
     let steps = counterexample.schedule.steps.len();
     let was_given = counterexample.cost.case == 0 && counterexample.cost.shrink_runs == 0;
     if let Some(rate) = confidence.rate {
-        return labelled(
-            "evidence",
-            &describe_rate(rate, confidence.is_shrinking_complete, was_given),
-            3,
-        );
+        let text = describe_rate(rate, confidence.is_shrinking_complete, was_given);
+        return report.add_labelled("evidence", &text, 3);
     }
     let minimal = match (confidence.is_shrinking_complete, steps) {
         _ if confidence.tested_steps < steps => {
@@ -421,19 +449,19 @@ pub(crate) fn confidence_lines<Op>(counterexample: &Counterexample<Op>) -> Vec<S
         (true, _) => format!("{} of {steps} steps are needed", confidence.needed_steps),
     };
     let digest = counterexample.digest.to_string();
-    let reproduced = if confidence.same_trace_twice {
-        format!("two runs gave the same trace, {}", &digest[..8])
+    report.add_labelled("evidence", &minimal, 2);
+    if confidence.same_trace_twice {
+        let text = format!("two runs gave the same trace, {}", &digest[..8]);
+        report.add(topic::SAME_TRACE, labelled("", &text, 2));
     } else {
-        "two runs gave DIFFERENT traces: the nodes depend on something outside of Io".to_owned()
-    };
-    let mut lines = labelled("evidence", &minimal, 2);
-    lines.extend(labelled("", &reproduced, 2));
+        let text = "two runs gave DIFFERENT traces: the nodes depend on something outside of Io";
+        report.add(topic::TEXT, labelled("", text, 2));
+    }
     if confidence.moved_runs > 0 {
         let (runs, failures) = (confidence.moved_runs, confidence.moved_failures);
         let moved = format!("{failures} of {runs} neighbours, with other seeds or times, fail too");
-        lines.extend(labelled("", &moved, 2));
+        report.add(topic::TEXT, labelled("", &moved, 2));
     }
-    lines
 }
 
 /// How often a schedule fails whose runs differ.
@@ -458,21 +486,22 @@ fn describe_rate(rate: FailureRate, is_shrinking_complete: bool, was_given: bool
     format!("{again}; {minimal}")
 }
 
-/// In which case the failure was found, how it was shrunk, and the other failures that were found
-/// on the way. Nothing for a schedule that was given.
-pub(crate) fn cost_lines<Op>(counterexample: &Counterexample<Op>) -> Vec<String> {
+/// Adds the case in which the failure was found, how it was shrunk, and the other failures that were
+/// found on the way. Nothing for a schedule that was given.
+fn add_cost<Op>(report: &mut Report, counterexample: &Counterexample<Op>) {
     let cost = &counterexample.cost;
-    let mut lines = labelled("found", &hunt(cost), 2);
-    lines.extend(labelled("shrunk", &shrink(counterexample), 2));
+    let has_case_number = cost.case > 0 && !cost.from_corpus;
+    let found = if has_case_number { topic::CASE_NUMBER } else { "found" };
+    report.add(found, labelled("found", &hunt(cost), 2));
+    report.add_labelled("shrunk", &shrink(counterexample), 2);
     let other_failures = cost
         .other_failures
         .iter()
         .map(|(failure, case)| format!("{failure} (case {})", format_number(*case)));
     let other_failures = other_failures.collect::<Vec<String>>().join(" · ");
     if !other_failures.is_empty() {
-        lines.extend(labelled("also", &format!("found {other_failures}"), 2));
+        report.add(topic::ALSO_FOUND, labelled("also", &format!("found {other_failures}"), 2));
     }
-    lines
 }
 
 fn hunt(cost: &Cost) -> String {

@@ -37,6 +37,11 @@ pub(super) fn is_own_warning(level: &str, line: &str) -> bool {
     level == "WARN" && STARTS.iter().any(|start| line.starts_with(start))
 }
 
+/// Whether a line is the note that the simulated kernel logs when a program wakes up late.
+pub(super) fn is_own_note(line: &str) -> bool {
+    line.contains("wakes up with ") && line.ends_with(" inputs ready at once")
+}
+
 /// A text without its numbers, be they decimal or hexadecimal.
 pub(crate) fn pattern(text: &str) -> String {
     let is_number = |word: &str| {

@@ -2,6 +2,7 @@
 //! most, and what was tested.
 
 use super::describe::format_count;
+use super::entries::{Entry, Priority, Report, Row};
 use super::exchanges::{QuotedExchange, quoted_exchanges};
 use super::failure_context::FailureContext;
 use super::full_run::node_name;
@@ -22,30 +23,34 @@ const ACTIVITY_MAX: usize = 6;
 /// The width of a row before its text.
 const ROW_MARGIN: usize = 14;
 
-/// The lines below the timeline. Empty unless the nodes are programs.
-pub(super) fn evidence_lines<N: Node>(
+/// Adds the paragraph below the timeline, if the nodes are programs.
+pub(super) fn add_evidence<N: Node>(
+    report: &mut Report,
     context: &FailureContext<'_, N>,
     columns: usize,
-) -> Vec<String> {
+) {
     if context.trace.remarks.programs.is_none() {
-        return Vec::new();
+        return;
     }
-    let row = |(time, text): (Time, String)| {
-        truncate(&format!("{:>12}  {text}", time.to_string()), columns)
+    let row = |(time, text, priority): (Time, String, Priority)| {
+        Row::new(priority, vec![truncate(&format!("{:>12}  {text}", time.to_string()), columns)])
     };
-    let mut lines = exchange_lines(quoted_exchanges(context));
+    let entry = |label, text: &str| Entry::new(label, labelled(label, text, usize::MAX));
+    let earlier_entries = report.entries.len();
+    report.add("sent", exchange_lines(quoted_exchanges(context)));
     if let Some(comparison) = &context.comparison {
-        lines.extend(labelled("compared", &comparison.describe(context), usize::MAX));
-        lines.extend(comparison.examples(context, DIFFERENCES_MAX).into_iter().map(row));
+        let rows = comparison.examples(context, DIFFERENCES_MAX).into_iter().map(row);
+        report.add_entry(entry("compared", &comparison.describe(context)).with_rows(rows));
     }
     let rows = notable_activity(context, columns - ROW_MARGIN);
     if let Some(counts) = describe_record(context) {
         let text = if rows.is_empty() { counts } else { counts + ", among them:" };
-        lines.extend(labelled("recorded", &text, usize::MAX));
-        lines.extend(rows.into_iter().map(row));
+        let rows = rows.into_iter().map(|(time, text)| row((time, text, Priority::Routine)));
+        report.add_entry(entry("recorded", &text).with_rows(rows));
     }
-    lines.extend((!lines.is_empty()).then(String::new));
-    lines
+    if report.entries.len() > earlier_entries {
+        report.add_blank_line();
+    }
 }
 
 fn exchange_lines(exchanges: Vec<QuotedExchange>) -> Vec<String> {
@@ -100,6 +105,8 @@ pub(crate) fn tested<N: Node>(context: &FailureContext<'_, N>) -> Vec<(&'static 
     settings.chain(&context.programs).map(|(label, text)| (*label, printable(text))).collect()
 }
 
-pub(super) fn tested_lines<N: Node>(context: &FailureContext<'_, N>) -> Vec<String> {
-    tested(context).iter().flat_map(|(label, text)| label_lines(label, fold(text))).collect()
+pub(super) fn add_tested<N: Node>(report: &mut Report, context: &FailureContext<'_, N>) {
+    for (label, text) in tested(context) {
+        report.add(label, label_lines(label, fold(&text)));
+    }
 }

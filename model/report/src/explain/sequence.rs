@@ -2,9 +2,12 @@
 //! faults and the log lines of their services. Its sentences state only what the record shows, and name no cause.
 
 mod selection;
+#[cfg(test)]
+mod tests;
 mod text;
 
 use super::describe::format_count;
+use super::entries::Priority;
 use super::failure_context::FailureContext;
 use super::full_run::node_name;
 use super::layout::{printable, truncate};
@@ -54,6 +57,7 @@ pub(crate) struct Row {
     /// The things that are unusual about a message, such as `repeated`.
     pub marks: Vec<String>,
     pub is_lost: bool,
+    pub priority: Priority,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -67,7 +71,8 @@ pub(crate) enum RowKind {
 
 impl Row {
     fn event(at: Moment, kind: RowKind, node: Option<NodeId>, text: String) -> Row {
-        Row { at, kind, ends: node.map(|node| [node; 2]), text, marks: Vec::new(), is_lost: false }
+        let (ends, priority) = (node.map(|node| [node; 2]), Priority::Decisive);
+        Row { at, kind, ends, text, marks: Vec::new(), is_lost: false, priority }
     }
 }
 
@@ -226,7 +231,10 @@ impl Builder<'_> {
             let is_telling = kind == RowKind::Request || call.is_error() || has_id;
             let width = if is_telling { ROW_WIDTH } else { ROW_WIDTH / 3 };
             let (text, marks) = (self.excerpt(&leg.content.text, width), Vec::from_iter(fate));
-            Row { at: leg.sent, kind, ends: Some(ends), text, marks, is_lost: leg.is_lost() }
+            let is_relevant = has_id && call.may_write();
+            let priority = if is_relevant { Priority::Relevant } else { Priority::Routine };
+            let (ends, is_lost) = (Some(ends), leg.is_lost());
+            Row { at: leg.sent, kind, ends, text, marks, is_lost, priority }
         }));
         if self.selection.repeats.contains_key(&index) {
             rows[0].marks.insert(0, "repeated".to_owned());
@@ -236,6 +244,9 @@ impl Builder<'_> {
         }
         if rows.len() == 1 && call.expects_response() && call.request.arrived.is_some() {
             rows[0].marks.push("no response".to_owned());
+        }
+        for row in rows.iter_mut().filter(|row| !row.marks.is_empty()) {
+            row.priority = Priority::Decisive;
         }
         rows
     }

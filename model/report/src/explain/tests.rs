@@ -206,7 +206,7 @@ fn steps_that_count_effects_say_what_an_effect_is() {
     ] {
         let schedule: schism_core::schedule::Schedule<schism_history::spec::kv::Op> =
             format!("nodes 1 quiet; @0ms {step}").parse().expect("it is valid");
-        let text = super::failure_report::schedule_lines(&schedule, &[], 0).join("\n");
+        let text = super::failure_report::schedule_entry(&schedule, &[], 0).render().join("\n");
         assert!(text.contains(step), "{text}");
         assert_eq!(text.contains("# an effect is one send, "), is_explained, "{text}");
     }

@@ -80,7 +80,8 @@ pub(super) fn sequence_json<N: Node>(context: &FailureContext<'_, N>) -> Json {
 
 pub(super) fn comparison_json<N: Node>(context: &FailureContext<'_, N>) -> Json {
     let Some(comparison) = &context.comparison else { return Json::Null };
-    let examples = rows_json(comparison.examples(context, DIFFERENCES_MAX));
+    let examples = comparison.examples(context, DIFFERENCES_MAX).into_iter();
+    let examples = rows_json(Vec::from_iter(examples.map(|(time, text, _)| (time, text))));
     object! { text: comparison.describe(context), examples: examples }
 }
 

@@ -27,8 +27,9 @@ use schism_core::campaign::side_by_side;
 use schism_core::quote;
 use schism_core::schedule::Schedule;
 use schism_history::verdict::Violation;
+use schism_properties::judge::convergence::DIFFERENT_DATA;
 use schism_recording::observation::observe;
-use schism_recording::trace::{End, Trace};
+use schism_recording::trace::{End, Trace, WAITING_LABEL};
 use schism_report::erased::{failure_article, failure_report};
 use schism_report::explain::failure_context::FailureContext;
 use schism_report::explain::{self, NextCommands};
@@ -82,7 +83,10 @@ pub(crate) fn report_failure(
     checked.record.harm = find_harm(engine, &context);
     context.harm = checked.record.harm.as_ref().map(|harm| harm.text.clone());
     let next = suggested_commands(&engine.subject, &engine.settings, counterexample, file);
-    checked.report = failure_report(&context, decisive.as_ref(), &next, engine.settings.columns);
+    let mut entries = failure_report(&context, decisive.as_ref(), &next, engine.settings.columns);
+    entries.add_notes(relevant_notes(&trace, &counterexample.violation));
+    checked.report = entries.to_string();
+    checked.record.entries = entries;
     let article = || Box::new(failure_article(&context, decisive.as_ref(), &next));
     checked.article = has_page.then(article);
     checked.set_failure(&counterexample.violation.failure);
@@ -103,7 +107,6 @@ pub(crate) fn report_failure(
         checked.record.files = run_files(&engine.settings, saved.to_text(), &trace);
     }
     checked.record.also_broken = context.also_broken.iter().map(|it| it.failure.clone()).collect();
-    checked.add_notes(&trace, &counterexample.violation);
     checked.add_line(next_runs_line(engine, counterexample, &next));
     let Counterexample { schedule, violation, .. } = counterexample;
     checked.add_line(debug_command::debug_line(&next, &trace, violation));
@@ -119,6 +122,16 @@ pub(crate) fn report_failure(
     for (label, path) in engine.runner().save_record(&trace) {
         checked.add_line(Some(format!("{label:<10}{}", path.display())));
     }
+}
+
+/// The notes of a run that may explain its failure. The places where threads wait explain only a failure of progress.
+fn relevant_notes<'a>(
+    trace: &'a Trace<AnyNode>,
+    reported: &Violation,
+) -> impl Iterator<Item = &'a (&'static str, String)> {
+    let is_hang = matches!(reported.failure.property.as_str(), "converges" | "available")
+        && reported.failure.wide_clause() != DIFFERENT_DATA;
+    trace.remarks.notes.iter().filter(move |(label, _)| is_hang || *label != WAITING_LABEL)
 }
 
 /// The line with the command that makes the runs of a target file that were left out.

@@ -36,9 +36,10 @@ fn named_id<'a>(message: &'a str, calls: &[Call]) -> Option<&'a str> {
         at > 0 && (all[at - 1].contains('.') || ["line", "status", "signal"].contains(&all[at - 1]))
     };
     let candidates = all.iter().copied().enumerate().rev().filter(|(at, word)| {
-        is_long_id(word)
-            || (word.contains(char::is_numeric) && !is_position(*at))
-            || is_quoted(word)
+        // A small number, such as 7 or 200, equals counts, statuses and other data by chance.
+        let is_name = word.contains(char::is_alphabetic)
+            && ((word.contains(char::is_numeric) && !is_position(*at)) || is_quoted(word));
+        is_long_id(word) || is_name
     });
     let ranked = candidates.take(CANDIDATES_MAX).filter_map(|(at, word)| {
         let own = Vec::from_iter(calls.iter().filter(|call| call.has(word)));
@@ -124,7 +125,7 @@ impl Selection {
         let named = named_id(message, calls);
         let suspects = match named {
             Some(id) if is_long_id(id) => Vec::new(),
-            // A short number may be a count, and no id.
+            // A short name may occur in unrelated data.
             Some(_) => doubled_request(calls).unwrap_or_default(),
             None => doubled_request(calls).unwrap_or_else(|| failed_calls(calls)),
         };

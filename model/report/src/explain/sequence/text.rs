@@ -1,6 +1,7 @@
 //! Draws a sequence diagram as text: a lane for each service, and the text of each row beside the lanes.
 
 use super::{Row, RowKind, Sequence};
+use crate::explain::entries::{self, Entry, Report, topic};
 use crate::explain::layout::{WIDTH, truncate, width, wrap, wrap_whole};
 
 /// The width of the times with their margins.
@@ -10,29 +11,34 @@ const LANES_WIDTH: usize = 28;
 const SPACING_MIN: usize = 3;
 
 impl Sequence {
-    /// The findings, the diagram and its caption, for a terminal with this number of columns.
-    pub(crate) fn lines(&self, columns: usize) -> Vec<String> {
-        let paragraph = |text: &String| {
+    /// Adds the findings, the diagram and its caption, for a terminal with this number of columns.
+    pub(crate) fn add_to(&self, report: &mut Report, columns: usize) {
+        let add_paragraph = |report: &mut Report, text: &str| {
             let lines = wrap_whole(text, WIDTH - 4).into_iter().map(|line| format!("  {line}"));
-            lines.chain([String::new()])
+            report.add(topic::TEXT, lines.collect());
+            report.add_blank_line();
         };
         let longest = self.lanes.iter().map(|(_, name)| width(name)).max().unwrap_or(0);
         let gaps = self.lanes.len().max(2) - 1;
         let spacing = (longest + 2).min(LANES_WIDTH / gaps).max(SPACING_MIN);
         let idle = vec!["│"; self.lanes.len()].join(&" ".repeat(spacing - 1));
         let room = columns.saturating_sub(GUTTER + width(&idle) + 2).max(GUTTER);
-        let mut lines = Vec::from_iter(self.findings.iter().flat_map(paragraph));
-        lines.extend(self.headings(spacing).iter().map(|line| truncate(line, columns)));
-        for row in &self.rows {
+        for finding in &self.findings {
+            add_paragraph(report, finding);
+        }
+        let headings = self.headings(spacing).iter().map(|line| truncate(line, columns)).collect();
+        let rows = self.rows.iter().map(|row| {
             let marks = row.marks.iter().map(|mark| format!("[{mark}] "));
             let mut start = [row.at.time.to_string(), self.draw(row, &idle, spacing)];
-            for text in wrap(&(String::from_iter(marks) + &row.text), room) {
+            let texts = wrap(&(String::from_iter(marks) + &row.text), room);
+            let lines = texts.into_iter().map(|text| {
                 let [time, lanes] = std::mem::replace(&mut start, [String::new(), idle.clone()]);
-                lines.push(format!("{time:>10}  {lanes}  {text}"));
-            }
-        }
-        lines.extend(paragraph(&self.caption));
-        lines
+                format!("{time:>10}  {lanes}  {text}")
+            });
+            entries::Row::new(row.priority, lines.collect())
+        });
+        report.add_entry(Entry::new(topic::DIAGRAM, headings).with_rows(rows));
+        add_paragraph(report, &self.caption);
     }
 
     /// A name moves to a further line if the one before it is too long.

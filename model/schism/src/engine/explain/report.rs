@@ -5,8 +5,6 @@ use crate::engine::subject::RunVerdict;
 use crate::engine::subject::Subject;
 use schism_history::error::Error;
 use schism_history::verdict::Violation;
-use schism_properties::judge::convergence::DIFFERENT_DATA;
-use schism_recording::trace::{Trace, WAITING_LABEL};
 use schism_report::explain::{self, format_count, format_number, labelled};
 use schism_report::html_report::Article;
 use schism_search::any_node::{AnyNode, AnyOp};
@@ -158,17 +156,12 @@ impl CheckReport {
         }
     }
 
-    /// Inserts the notes of a run among the causes. The places where threads wait explain only a failure of progress.
-    pub(super) fn add_notes(&mut self, trace: &Trace<AnyNode>, reported: &Violation) {
-        let is_hang = matches!(reported.failure.property.as_str(), "converges" | "available")
-            && reported.failure.wide_clause() != DIFFERENT_DATA;
-        let notes = trace.remarks.notes.iter();
-        let notes = notes.filter(|(label, _)| is_hang || *label != WAITING_LABEL);
-        let lines =
-            Vec::from_iter(notes.flat_map(|(label, note)| labelled(label, note, usize::MAX)));
-        let rule = self.report.find("\n  rule      ").unwrap_or(self.report.len());
-        let at = self.report[rule..].find("\n\n").map_or(self.report.len(), |end| rule + end + 1);
-        self.report.insert_str(at, &explain::join_lines(&lines));
+    /// Shortens `text`, which is the report on this failure with any lines that a command has added. `details` says
+    /// where the rest is.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn abridge_failure(&self, text: &str, details: &str) -> String {
+        self.record.entries.abridge_within(text, details)
     }
 
     /// Adds the parts of the account that limit what the pass of one run shows.

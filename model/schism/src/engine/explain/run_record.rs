@@ -31,6 +31,8 @@ pub(crate) const SCHEDULE_FILE: &str = "run.schedule";
 pub(crate) struct RunRecord {
     /// The name and the content of each file.
     pub files: Vec<(String, String)>,
+    /// The entries of the report on a failure, from which it is abridged.
+    pub entries: explain::Report,
     /// `None` if a single schedule ran.
     pub search: Option<SearchRecord>,
     /// The failures that the report only names.
