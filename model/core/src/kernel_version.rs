@@ -126,6 +126,8 @@ behaviours! {
     5 => OwnSetupRequests,
     /// Each machine has its own `/run`.
     5 => OwnRunDirectory,
+    /// The owners and permissions of the files in a volume are enforced.
+    5 => VolumePermissions,
 }
 
 /// A version of the simulated kernel. The default is the latest.

@@ -54,6 +54,10 @@ pub struct Mount {
     pub is_temporary: bool,
     /// Its source, if other containers have it, too.
     pub shared_as: Option<String>,
+    /// Whether a process needs permission to open its files and to change its directories.
+    pub checks_permissions: bool,
+    /// The user and the group of the files of a [`Base::Host`], if they are not those of the container.
+    pub owner: [Option<u32>; 2],
 }
 
 /// The first content of a [`Mount`].

@@ -144,6 +144,8 @@ pub(super) enum Change<'a> {
     Blocked,
     /// The setup has waited for some time, for the reason in this text.
     Waiting(&'a str),
+    /// The setup has stopped waiting for the optional port of a node.
+    UnusedPort(NodeId),
     /// The cluster has formed, and the operator is about to find out which nodes serve clients.
     SeeksServing,
     /// These nodes serve clients before the first fault.
@@ -171,6 +173,8 @@ pub(super) struct ProcessCluster<H> {
     next_contact: Option<super::action_state::ChosenContact>,
     /// Whether the steps begin before the cluster has formed.
     begins_unformed: bool,
+    /// The nodes that do not open their optional port without faults, and so are ready without it.
+    unused_ports: Vec<NodeId>,
     /// When the simulator was last told what the setup waits for.
     last_wait_report: Option<Instant>,
     upgrade_jobs: Vec<UpgradeJob>,
@@ -341,6 +345,7 @@ where
             actions_begun: 0,
             next_contact: None,
             begins_unformed: schedule.begins_unformed(),
+            unused_ports: Vec::new(),
             upgrade_jobs: UpgradeJob::of_roles(&system.roles),
             hosted: Vec::new(),
             clients: clients(Vec::new()),
@@ -553,13 +558,17 @@ where
         };
         self.hosts.launch(node, launch)?;
         let following = Following::new(self.chosen_leader(node));
-        let observer = Task::spawn(self.observer(node, self.system.group_of(node)).run());
-        let state = &mut self.nodes[node.index()];
-        state.observers = vec![observer];
-        state.following = following;
+        self.observe_readiness(node);
+        self.nodes[node.index()].following = following;
         self.state.node_started(node);
         self.update_nodes();
         Ok(())
+    }
+
+    /// Replaces the observers of a node by one that waits until it is ready.
+    fn observe_readiness(&mut self, node: NodeId) {
+        let observer = Task::spawn(self.observer(node, self.system.group_of(node)).run());
+        self.nodes[node.index()].observers = vec![observer];
     }
 
     fn observer(&self, node: NodeId, group: usize) -> Observer {
@@ -577,6 +586,7 @@ where
             term: queries.term.as_ref().map(|query| self.reader(query, node)),
             shell: self.hosts.shell(node),
             address: self.client_address(node),
+            has_port: spec.has_port() && !self.unused_ports.contains(&node),
             clients: self.clients.clone(),
             leader: self.group_of(node).leader.subscribe(),
             last_change: self.last_change.subscribe(),

@@ -40,6 +40,8 @@ pub(in crate::processes) struct Start {
     pub serving: Option<Vec<u32>>,
     /// Whether the steps begin before the cluster has formed.
     pub is_unformed: bool,
+    /// The nodes that are already known to leave their optional port closed.
+    pub unused_ports: Vec<u32>,
 }
 
 /// A later message to the operator.
@@ -188,6 +190,8 @@ pub(in crate::processes) enum Notice {
     Members(u32, Vec<String>),
     /// The setup has waited for some time, for the reason in this text.
     Waiting(String),
+    /// The setup has stopped waiting for the optional port of this node.
+    UnusedPort(u32),
     /// The cluster serves clients.
     Formed,
     /// Up to here, the run that finds the serving nodes is like the set-up of any other.

@@ -73,6 +73,8 @@ struct Simulated {
     date: OnceLock<Option<u64>>,
     /// The nodes that exit with 0 in a run without steps, by the size of the cluster.
     one_shots: Mutex<BTreeMap<u32, std::collections::BTreeSet<schism::NodeId>>>,
+    /// The nodes that leave their optional port closed in a run without steps, by the size of the cluster.
+    unused_ports: Mutex<BTreeMap<u32, Vec<u32>>>,
     /// The result of each `prepare` that runs only once.
     prepared: Mutex<BTreeMap<Vec<String>, PreparedFiles>>,
     /// The volumes that the containers share, by the hash of a set-up or of a schedule.
@@ -250,6 +252,7 @@ impl SimulatedProcesses {
             paths: OnceLock::new(),
             date: OnceLock::new(),
             one_shots: Mutex::default(),
+            unused_ports: Mutex::default(),
             prepared: Mutex::default(),
             shared_volumes: Mutex::default(),
             serving: Mutex::default(),

@@ -1,6 +1,7 @@
 //! Turns a Compose file into the keys of a target file, with a role for each service. Compose itself reads the YAML, and
 //! resolves its variables, anchors and includes; see the Compose Specification.
 
+mod keys;
 mod mounts;
 mod project;
 mod reader;
@@ -15,9 +16,9 @@ use super::errors::KeyErrors;
 use super::role_names::role_name;
 use crate::images::IMAGE_FOLDER;
 use crate::template::escape;
+use keys::{Level, Treatment, is_set};
 use project::{HealthCheck, Others, Project, Scalar};
 use reader::{is_json, read_project};
-use serde_json::Value;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -28,20 +29,6 @@ const CLAIM: &str = "crashes partitions down:1";
 
 /// The time for a start, in seconds, that a service gets beyond its `start_period`.
 const START_MARGIN: f64 = 90.0;
-
-/// The keys of a service that make no difference for its programs.
-const IRRELEVANT: &str = "annotations attach develop env_file isolation label_file labels logging profiles pull_policy pull_refresh_after";
-/// The limits, privileges and settings that are not simulated. A call that needs a missing privilege or device is
-/// reported by itself.
-const LEFT_OUT: &str = "blkio_config cap_add cap_drop cgroup cgroup_parent cpu_count cpu_percent cpu_period cpu_quota \
-    cpu_rt_period cpu_rt_runtime cpu_shares cpus cpuset device_cgroup_rules devices dns dns_opt dns_search domainname \
-    external_links gpus group_add ipc mac_address mem_limit mem_reservation mem_swappiness memswap_limit \
-    oom_kill_disable oom_score_adj pid pids_limit privileged runtime security_opt shm_size storage_opt sysctls tty \
-    ulimits userns_mode uts";
-/// The keys of `deploy` that only Swarm reads.
-const OF_SWARM: &str = "endpoint_mode labels mode placement rollback_config update_config";
-const LEFT_OUT_OF_NETWORKS: &str =
-    "driver_opts interface_name ipv6_address link_local_ips mac_address";
 
 /// A Compose file as a target file.
 #[derive(Default)]
@@ -91,6 +78,7 @@ fn translate(project: &Project, folder: &Path) -> Result<Translation, KeyErrors>
         result.left_out.extend(left_out);
         result.secret_files.extend(secret_files);
     }
+    result.left_out.extend(left_out_of_project(project));
     result.keys.extend([("survives".to_owned(), CLAIM.into()), ("roles".to_owned(), roles.into())]);
     let checks = || services.values().filter_map(|keys| keys.healthcheck.as_ref());
     let periods = checks().filter_map(|check| parse_seconds(check.start_period.as_ref()?));
@@ -113,13 +101,25 @@ fn time_until_unhealthy(check: &HealthCheck) -> f64 {
         + retries.min(HealthTiming::RETRY_TIME_MAX.as_secs_f64())
 }
 
-fn is_set(value: &Value) -> bool {
-    match value {
-        Value::Null | Value::Bool(false) => false,
-        Value::Array(items) => !items.is_empty(),
-        Value::Object(entries) => entries.values().any(is_set),
-        _ => true,
+/// The keys of the top level, and of the networks in use, that are not simulated.
+fn left_out_of_project(project: &Project) -> Vec<String> {
+    let top = keys::PROJECT.select(&project.others, Treatment::LeftOut);
+    let mut left_out: Vec<String> = top.iter().map(|key| format!("`{key}`")).collect();
+    let mut engine_names = BTreeSet::new();
+    for (name, network) in &project.networks {
+        let joins = |service: &project::Service| {
+            let is_default = service.networks.is_empty() && service.network_mode.is_none();
+            service.networks.contains_key(name) || (is_default && name == "default")
+        };
+        let is_used = project.services.values().any(joins);
+        let Some(network) = network.as_ref().filter(|_| is_used) else { continue };
+        let mut found = keys::NETWORK.select(&network.others, Treatment::LeftOut);
+        // Entries with the same `name` are one network in Docker, but stay separate here.
+        let is_repeated = network.name.as_ref().is_some_and(|it| !engine_names.insert(it));
+        found.extend(is_repeated.then(|| "name".to_owned()));
+        left_out.extend(found.iter().map(|key| format!("`{key}` of the network {name}")));
     }
+    left_out
 }
 
 /// A service, and the result of its translation.
@@ -145,27 +145,28 @@ impl Service<'_> {
     }
 
     fn leave_out(&mut self, key: &str) {
-        self.left_out.push(format!("`{key}` of {}", self.name));
+        let text = format!("`{key}` of {}", self.name);
+        if !self.left_out.contains(&text) {
+            self.left_out.push(text);
+        }
     }
 
-    /// Notes the keys of an object that are left out, and refuses unknown ones. `path` comes before their names.
-    fn sort_keys(&mut self, object: &Others, path: &str, irrelevant: &str, left_out: &str) {
-        for (key, value) in object.iter().filter(|(key, it)| is_set(it) && !key.starts_with("x-")) {
-            let is_in = |list: &str| list.split_whitespace().any(|known| known == key);
-            if value.as_str().is_some_and(|it| it.starts_with("service:")) {
-                self.errors.push(format!("`{path}{key}: service:` is not supported"));
-            } else if is_in(left_out) && !is_in(irrelevant) {
-                self.leave_out(&format!("{path}{key}"));
-            } else if !is_in(irrelevant) {
-                self.errors.push(format!("`{path}{}` is not supported", key.escape_debug()));
-            }
+    /// Records the keys of an object that are left out or refused.
+    fn check_keys(&mut self, level: &Level, object: &Others) {
+        for key in level.select(object, Treatment::LeftOut) {
+            self.leave_out(&key);
         }
+        let refused = level.select(object, Treatment::Refused);
+        self.errors.extend(refused.iter().map(|key| format!("`{key}` is not supported")));
     }
 
     fn translate(&mut self) {
         let keys = self.keys;
-        self.sort_keys(&keys.others, "", IRRELEVANT, LEFT_OUT);
-        self.sort_keys(&keys.deploy.others, "deploy.", OF_SWARM, "resources");
+        self.check_keys(&keys::SERVICE, &keys.others);
+        self.check_keys(&keys::DEPLOY, &keys.deploy.others);
+        if let Some(policy) = &keys.deploy.restart_policy {
+            self.check_keys(&keys::RESTART_POLICY, &policy.others);
+        }
         let is_known = |part| matches!(part, "linux" | "amd64" | "x86_64" | "v1" | "v2" | "v3");
         if keys.platform.as_ref().is_some_and(|platform| !platform.split('/').all(is_known)) {
             self.errors.push("`platform` must be linux/amd64".to_owned());
@@ -176,12 +177,18 @@ impl Service<'_> {
         let (volumes, tmpfs) = self.mounts();
         self.set_list("volumes", volumes);
         self.set_list("tmpfs", tmpfs);
-        self.set("restart", self.restart_policy());
+        let restart = self.restart_policy();
+        self.set("restart", restart);
         let replicas = keys.deploy.replicas.or(keys.scale);
         if self.is_job() {
             self.left_out.extend(
                 (replicas > Some(1)).then(|| format!("the replicas of the job {}", self.name)),
             );
+            let check = keys.healthcheck.as_ref().filter(|check| !check.disable);
+            if check.and_then(|check| health_command(&check.test)).is_some_and(|it| it != NO_CHECK)
+            {
+                self.leave_out("healthcheck");
+            }
             return self.set("once", Some(true));
         }
         keys.healthcheck.iter().for_each(|check| self.translate_health(check));
@@ -231,7 +238,12 @@ impl Service<'_> {
         let mut networks: Vec<String> = keys.networks.keys().cloned().collect();
         match keys.network_mode.as_deref().map(|mode| mode.split_once(':').unwrap_or((mode, ""))) {
             None => {}
-            Some(("service", owner)) => return self.set("network-of", Some(role_name(owner))),
+            Some(("service", owner)) => {
+                if !keys.ports.is_empty() {
+                    self.leave_out("ports");
+                }
+                return self.set("network-of", Some(role_name(owner)));
+            }
             Some(("none", _)) => networks.push(format!("only-{}", self.name)),
             Some(("bridge" | "default", _)) => self.leave_out("network_mode"),
             Some((mode, _)) => self
@@ -241,12 +253,7 @@ impl Service<'_> {
         let mut addresses = Vec::new();
         for (name, network) in &keys.networks {
             let Some(network) = network else { continue };
-            self.sort_keys(
-                &network.others,
-                "networks.",
-                "gw_priority priority",
-                LEFT_OUT_OF_NETWORKS,
-            );
+            self.check_keys(&keys::ATTACHMENT, &network.others);
             addresses
                 .extend(network.ipv4_address.iter().map(|address| format!("{address}@{name}")));
         }
@@ -262,14 +269,21 @@ impl Service<'_> {
     fn translate_ports(&mut self) {
         let (keys, mut published) = (self.keys, Vec::new());
         for port in &keys.ports {
-            self.sort_keys(&port.others, "ports.", "app_protocol mode name", "");
+            self.check_keys(&keys::PORT, &port.others);
             let is_usual = |address: &String| {
                 address.parse().is_ok_and(|it: IpAddr| it.is_loopback() || it.is_unspecified())
             };
             if !port.host_ip.iter().filter(|it| !it.is_empty()).all(is_usual) {
                 self.leave_out("ports.host_ip");
             }
-            let suffix = if port.protocol.as_deref() == Some("udp") { "/udp" } else { "" };
+            let suffix = match &*port.protocol() {
+                "tcp" => "",
+                "udp" => "/udp",
+                _ => {
+                    self.leave_out("ports.protocol");
+                    continue;
+                }
+            };
             let ports = port.published.iter().filter(|ports| !ports.0.is_empty());
             published.extend(ports.map(|ports| format!("{}:{}{suffix}", ports.0, port.target.0)));
         }
@@ -285,12 +299,17 @@ impl Service<'_> {
             let Some(other) = project.services.get(name).filter(|it| it.has_containers()) else {
                 continue;
             };
+            self.check_keys(&keys::DEPENDENCY, &dependency.others);
             let is_optional = dependency.required == Some(false);
             let condition = match &*dependency.condition {
                 "service_healthy" => "healthy",
                 "service_completed_successfully" if is_optional => "ended",
                 "service_completed_successfully" => "completed",
-                _ => "started",
+                "service_started" | "" => "started",
+                _ => {
+                    self.leave_out(&format!("depends_on.{name}.condition"));
+                    "started"
+                }
             };
             // Every container must become healthy during the setup.
             if is_optional && condition == "healthy" {
@@ -307,6 +326,7 @@ impl Service<'_> {
     }
 
     fn translate_health(&mut self, check: &HealthCheck) {
+        self.check_keys(&keys::HEALTH_CHECK, &check.others);
         let disabled = check.disable.then(|| NO_CHECK.to_owned());
         self.set("health", disabled.or_else(|| health_command(&check.test)));
         let mut timing =
@@ -322,9 +342,8 @@ impl Service<'_> {
         self.set("health-timing", Some(timing));
     }
 
-    /// `deploy.restart_policy` replaces `restart`, and its `delay` and `window` have no effect; see `getRestartPolicy`
-    /// in Compose's `pkg/compose/create.go`.
-    fn restart_policy(&self) -> Option<String> {
+    /// `deploy.restart_policy` replaces `restart`; see `getRestartPolicy` in Compose's `pkg/compose/create.go`.
+    fn restart_policy(&mut self) -> Option<String> {
         let policy = match &self.keys.deploy.restart_policy {
             Some(policy) => match (&*policy.condition, policy.max_attempts) {
                 ("on-failure", Some(count)) => format!("on-failure:{count}"),
@@ -335,7 +354,11 @@ impl Service<'_> {
         match &*policy {
             "" | "no" | "none" | "false" => None,
             // Its dependants need only one success.
-            "always" | "unless-stopped" if self.is_job() => Some("on-failure".to_owned()),
+            "always" | "unless-stopped" if self.is_job() => {
+                self.left_out
+                    .push(format!("the restarts of the job {} after a success", self.name));
+                Some("on-failure".to_owned())
+            }
             _ => Some(policy),
         }
     }
@@ -361,7 +384,7 @@ impl Service<'_> {
 
     /// The TCP port of the service, if it names exactly one.
     fn only_port(&self) -> Option<i64> {
-        let published = self.keys.ports.iter().filter(|it| it.protocol.as_deref() != Some("udp"));
+        let published = self.keys.ports.iter().filter(|it| it.protocol() == "tcp");
         let exposed = self.keys.expose.iter().filter(|port| !port.0.ends_with("/udp"));
         let ports = published.map(|port| &port.target).chain(exposed);
         let ports: BTreeSet<String> = ports.map(|port| port.0.replace("/tcp", "")).collect();

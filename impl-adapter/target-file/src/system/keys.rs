@@ -394,6 +394,8 @@ keys! { ROLE_KEYS, RoleKeys {
     scope: template::Scope,
     /// The user's other file from which a key was taken.
     bases: BTreeMap<String, String>,
+    /// Whether `port` comes from a Compose file, which does not promise that anything listens there.
+    is_port_from_compose: bool,
     /// The values of all keys that are commands.
     #[serde(skip)]
     commands: Vec<String>,

@@ -220,6 +220,8 @@ impl Document {
             ));
             let mut keys: Box<RoleKeys> = written.deserialize();
             keys.commands = written.commands();
+            keys.is_port_from_compose =
+                written.files.get("port").is_some_and(|file| super::compose::is_compose_file(file));
             keys.bases = written
                 .files
                 .into_iter()

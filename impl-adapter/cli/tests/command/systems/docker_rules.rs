@@ -189,6 +189,66 @@ for port in 8080, 8081: assert socket.create_connection(('localhost', port)).rec
     run(&target, &services, "nodes 3 quiet", 0, "passed");
 }
 
+/// `waitDependencies` in Compose never looks at ports.
+#[test]
+fn a_published_port_may_stay_closed_unless_the_target_file_names_it() {
+    let ports = json!([{ "target": 5678, "published": "5678" }]);
+    let services = json!({ "api": checked(shell("sleep 9999", json!({ "ports": ports }))) });
+    let steps = "nodes 1 quiet survives crashes; @1s crash api";
+    let target = project("start-timeout = '5s'", &[]);
+    run(&target, &services, steps, 0, "passed");
+    let check = "check my.toml --seed 1 --jobs 1 --cases 1";
+    target.expect(check, 0, "the port of api: nothing listened");
+    let target = project("start-timeout = '5s'\nroles.api.port = 5678", &[]);
+    run(&target, &services, steps, 2, "does not listen");
+}
+
+/// `copyExistingContents` in Moby gives a new volume the owner and the mode of the image's directory.
+#[test]
+fn a_user_needs_permission_to_change_a_volume() {
+    let script = "for path in /open/new /closed/new /closed/old /missing/new; do
+        if true 2>/dev/null >>$path; then found=$found+; else found=$found-; fi; done
+        rm -f /closed/old 2>/dev/null || found=$found-; echo found $found $(stat -c %a /open) .; sleep 9999";
+    let preparation = "mkdir -p root/closed root/open; chmod 755 root/closed; chmod 777 root/open
+        echo >root/closed/old; chmod 644 root/closed/old";
+    let target = with_image("extends = 'compose.json'\nsettle = '5s'", &[], preparation);
+    let volumes = ["open", "closed", "missing"]
+        .map(|name| json!({ "type": "volume", "source": name, "target": format!("/{name}") }));
+    for (user, version, expected) in [("app", 5, "+----"), ("root", 5, "++++"), ("app", 4, "++++")]
+    {
+        let api = checked(shell(script, json!({ "user": user, "volumes": volumes })));
+        let steps = format!("nodes 1 quiet version {version}");
+        run(&target, &json!({ "api": api }), &steps, 0, &format!("found {expected} 777 ."));
+    }
+}
+
+#[test]
+fn a_volume_has_one_owner_and_mode_that_a_job_can_change() {
+    let mount = |path: &str| json!([{ "type": "volume", "source": "files", "target": path }]);
+    let script = "echo >/other/new && echo found $(stat -c '%u %a' /other) .; sleep 9999";
+    let waits = after("prepare", "completed_successfully");
+    let api = json!({ "user": "app", "volumes": mount("/other"), "depends_on": waits });
+    let services = json!({
+        "prepare": shell("chown app /empty", json!({ "volumes": mount("/empty") })),
+        "api": checked(shell(script, api)),
+    });
+    let preparation = "mkdir -p root/empty; chmod 750 root/empty";
+    let target = with_image("extends = 'compose.json'\nsettle = '5s'", &[], preparation);
+    run(&target, &services, "nodes 1 quiet", 0, "found 70 750 .");
+}
+
+/// `createTar` in Compose's `secrets.go`.
+#[test]
+fn an_inline_config_gets_its_owner_and_mode() {
+    let grant = json!({ "source": "own", "uid": "70", "gid": "71", "mode": "0440" });
+    let script = "echo found $(stat -c '%u %g %a' /own); sleep 9999";
+    let api = checked(shell(script, json!({ "configs": [grant] })));
+    let file = json!({ "services": { "api": api }, "configs": { "own": { "content": "a" } } });
+    let target = project("", &[]);
+    target.write("compose.json", &file.to_string());
+    replay(&target, "nodes 1 quiet", 0, "found 70 71 440");
+}
+
 /// "network_mode" in the specification.
 #[test]
 #[ignore = "needs /usr/bin/python3"]

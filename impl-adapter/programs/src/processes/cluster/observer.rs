@@ -41,6 +41,8 @@ pub(super) struct Observer {
     pub shell: Shell,
     /// The address of the node for clients.
     pub address: SocketAddr,
+    /// Whether the node is expected to listen at that address.
+    pub has_port: bool,
     pub clients: Clients,
     pub leader: watch::Receiver<Option<NodeId>>,
     /// The time of the last fault or change of a leader.
@@ -69,7 +71,7 @@ impl Observer {
             self.report(obstacle);
             self.await_next_check(began).await;
         }
-        let listens = self.spec.has_port() && (self.ready.is_none() || listens(self.address).await);
+        let listens = self.has_port && (self.ready.is_none() || listens(self.address).await);
         // Ignore errors: the receiver is only gone when the cluster ends.
         let _ = self.sender.send(ClusterEvent::Started(self.node, self.incarnation, listens));
         if self.spec.failover.is_some() && self.spec.has_client() {
@@ -178,7 +180,7 @@ impl Observer {
     async fn check_ready(&self, ready: Option<&Check>) -> Result<(), String> {
         match ready {
             Some(ready) => ready.run().await.map_err(|error| format!("`ready`: {error}")),
-            None if !self.spec.has_port() || listens(self.address).await => Ok(()),
+            None if !self.has_port || listens(self.address).await => Ok(()),
             None => Err(format!("it does not listen at {}", self.address)),
         }
     }

@@ -251,7 +251,7 @@ where
     }
 
     async fn wait_until_ready(&mut self, node: NodeId) -> Result<()> {
-        let (began, what) =
+        let (mut began, what) =
             (Instant::now(), format!("{} was not ready", self.system.name_of(node)));
         let mut serves_since = None;
         while !self.state.node(node).is_ready {
@@ -270,9 +270,34 @@ where
                     )));
                 }
             }
+            let is_last_attempt = began.elapsed() + READY_POLL >= self.system.start_timeout;
+            if is_last_attempt && self.awaits_optional_port(node) {
+                self.stop_awaiting_ports(node);
+                began = Instant::now();
+            }
             self.retry(began, node, &what, why).await?;
         }
         Ok(())
+    }
+
+    fn awaits_optional_port(&self, node: NodeId) -> bool {
+        let state = self.state.node(node);
+        self.spec_of(node).has_optional_port()
+            && state.is_up
+            && !state.is_ready
+            && !self.unused_ports.contains(&node)
+    }
+
+    /// Lets a node and its replicas become ready without their port, since Docker does not wait for one either.
+    fn stop_awaiting_ports(&mut self, node: NodeId) {
+        let replicas: Vec<NodeId> = self.system.role_of(node).nodes().collect();
+        for replica in replicas {
+            if self.awaits_optional_port(replica) {
+                self.unused_ports.push(replica);
+                self.hosts.publish(Change::UnusedPort(replica));
+                self.observe_readiness(replica);
+            }
+        }
     }
 
     /// Sends a request of the setup. If it fails, the workload's own operation is tried in its place. Returns the text of

@@ -180,6 +180,7 @@ impl Hosts for SimulatedHosts {
                 Notice::GroupRole { node: node.0, life, group, role }.send();
             }
             Change::Waiting(text) => Notice::Waiting(text.to_owned()).send(),
+            Change::UnusedPort(node) => Notice::UnusedPort(node.0).send(),
             Change::SeeksServing => Notice::SeeksServing.send(),
             Change::Serving(nodes) => Notice::Serving(nodes.iter().map(|it| it.0).collect()).send(),
             Change::Action(name, error) => {
@@ -261,6 +262,7 @@ impl SimulatedCluster {
         let schedule = Schedule { timing, ..Schedule::new(start.nodes) };
         let mut cluster = Self::of_source(&start.source, workload, start.kernel, &schedule)?;
         cluster.begins_unformed = start.is_unformed;
+        cluster.unused_ports = start.unused_ports.iter().copied().map(NodeId).collect();
         cluster.begins_with =
             start.backup.map(|(number, node)| (cluster.hosts.backup_path(number), NodeId(node)));
         cluster.first_serving =

@@ -328,6 +328,7 @@ impl SystemHarness {
             backup: self.restored.as_ref().map(|restored| (restored.number, restored.node)),
             serving: self.serving.borrow().clone(),
             is_unformed: self.begins_unformed,
+            unused_ports: self.known_unused_ports(),
         };
         let state = &mut *self.state.borrow_mut();
         state.machine = Some((self.system.start_operator)(&boot)?);
@@ -480,12 +481,12 @@ impl SystemHarness {
                 }
             }
             Notice::Waiting(text) => _ = self.awaited.replace(crate::printable(&text)),
+            Notice::UnusedPort(node) => self.note_unused_port(run, NodeId(node)),
             Notice::SeeksServing => self.mark_nodes(run),
             Notice::Serving(nodes) => {
                 self.serving.replace(Some(nodes));
-                run.end(End::Unreliable {
-                    reason: "it only had to find the serving nodes".to_owned(),
-                });
+                let reason = "it only had to find the serving nodes".to_owned();
+                run.end(End::Unreliable { reason });
             }
             Notice::Tests { prefix, folder } => {
                 let tests = &mut self.state.borrow_mut().tests;

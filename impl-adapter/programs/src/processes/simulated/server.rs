@@ -114,6 +114,8 @@ pub(super) struct Observations {
     pub missed_hosts: RefCell<BTreeMap<NodeId, String>>,
     /// The one-shot services that have ended, and never start again.
     pub completed: RefCell<BTreeSet<NodeId>>,
+    /// The nodes that have left their optional port closed during the setup.
+    pub unused_ports: RefCell<BTreeSet<NodeId>>,
     /// The numbers of the nodes whose containers do not run.
     pub stopped: RefCell<Vec<u8>>,
     /// The words with which each node has last started its program and its sidecar.

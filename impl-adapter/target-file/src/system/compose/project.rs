@@ -1,5 +1,5 @@
 //! The parts of the output of `docker compose config --format json` that Schism reads. Each field `others` has the
-//! remaining keys, so that none is skipped silently.
+//! remaining keys, which `keys.rs` classifies.
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -33,6 +33,8 @@ pub(super) struct Project {
     pub networks: BTreeMap<String, Option<Resource>>,
     pub secrets: BTreeMap<String, Resource>,
     pub configs: BTreeMap<String, Resource>,
+    #[serde(flatten)]
+    pub others: Others,
 }
 
 /// The definition of a volume, a network, a secret or a configuration.
@@ -51,6 +53,7 @@ pub(super) struct Resource {
 #[serde(default)]
 pub(super) struct Service {
     pub image: Option<String>,
+    /// Its keys describe how the user builds the image, so none of them matters here.
     pub build: Option<Value>,
     pub platform: Option<String>,
     pub command: Option<Vec<Scalar>>,
@@ -110,6 +113,12 @@ pub(super) struct Port {
     pub others: Others,
 }
 
+impl Port {
+    pub(super) fn protocol(&self) -> String {
+        self.protocol.as_deref().filter(|it| !it.is_empty()).unwrap_or("tcp").to_lowercase()
+    }
+}
+
 #[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Mount {
@@ -120,6 +129,8 @@ pub(super) struct Mount {
     pub bind: MountOptions,
     pub volume: MountOptions,
     pub tmpfs: Others,
+    #[serde(flatten)]
+    pub others: Others,
 }
 
 #[derive(Clone, Default, Deserialize)]
@@ -136,7 +147,27 @@ pub(super) struct MountOptions {
 #[serde(untagged)]
 pub(super) enum Grant {
     Short(String),
-    Long { source: String, target: Option<String>, mode: Option<Value> },
+    Long(Box<LongGrant>),
+}
+
+#[derive(Clone, Default, Deserialize)]
+pub(super) struct LongGrant {
+    pub source: String,
+    pub target: Option<String>,
+    pub mode: Option<Value>,
+    pub uid: Option<Value>,
+    pub gid: Option<Value>,
+    #[serde(flatten)]
+    pub others: Others,
+}
+
+impl Grant {
+    pub(super) fn to_long(&self) -> LongGrant {
+        match self {
+            Grant::Short(name) => LongGrant { source: name.clone(), ..LongGrant::default() },
+            Grant::Long(grant) => (**grant).clone(),
+        }
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -149,6 +180,8 @@ pub(super) struct HealthCheck {
     pub retries: Option<u32>,
     pub start_period: Option<String>,
     pub start_interval: Option<String>,
+    #[serde(flatten)]
+    pub others: Others,
 }
 
 #[derive(Deserialize)]
@@ -156,6 +189,8 @@ pub(super) struct Dependency {
     #[serde(default)]
     pub condition: String,
     pub required: Option<bool>,
+    #[serde(flatten)]
+    pub others: Others,
 }
 
 #[derive(Default, Deserialize)]
@@ -171,4 +206,6 @@ pub(super) struct RestartPolicy {
     #[serde(default)]
     pub condition: String,
     pub max_attempts: Option<u32>,
+    #[serde(flatten)]
+    pub others: Others,
 }

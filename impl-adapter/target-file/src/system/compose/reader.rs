@@ -63,6 +63,10 @@ pub(super) fn read_project(path: &Path) -> Result<Project, String> {
     // The output keeps each `$` doubled, so that Compose could read it again.
     let json = serde_json::from_str(&text.trim_start_matches('\u{feff}').replace("$$", "$"));
     let mut project = parse_project(json.map_err(|error| format!("expected JSON: {error}"))?)?;
+    // Compose has copied these variables to `environment`, but some versions keep the key.
+    for service in project.services.values_mut().filter(|_| !is_json(path)) {
+        service.others.remove("env_file");
+    }
     for resource in project.secrets.values_mut().chain(project.configs.values_mut()) {
         if let (Some(name), None) = (&resource.environment, &resource.content) {
             resource.content = env_var(name).or_else(|| read_variable(path, name));

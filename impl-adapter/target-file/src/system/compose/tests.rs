@@ -2,7 +2,7 @@
 
 use super::reader::parse_project;
 use super::*;
-use serde_json::json;
+use serde_json::{Value, json};
 
 fn read_services(services: &Value) -> Result<Translation, String> {
     let project = parse_project(json!({ "name": "shop", "services": services }))?;
@@ -134,4 +134,120 @@ fn a_key_that_is_not_supported_is_refused_by_its_name() {
     let short = read_services(&json!({ "a": { "command": "run it" } })).err().unwrap_or_default();
     assert!(short.starts_with("`services.a.command` has a short form"), "{short}");
     assert!(read_services(&json!({ "a": { "image": "a", "tty": false, "x-own": 1 } })).is_ok());
+}
+
+/// A project that uses each kind of object.
+fn full_project() -> Value {
+    let mount = |kind: &str| json!({ "type": kind, "source": "data", "target": format!("/{kind}"), kind: {} });
+    let service = json!({
+        "image": "a", "deploy": { "restart_policy": {} }, "depends_on": { "db": {} }, "healthcheck": {},
+        "ports": [{ "target": 80 }], "networks": { "back": {} },
+        "volumes": [mount("bind"), mount("volume"), mount("tmpfs")],
+        "secrets": [{ "source": "key" }], "configs": [{ "source": "key" }],
+    });
+    json!({
+        "services": { "a": service, "db": { "image": "a" } },
+        "networks": { "back": {}, "unused": { "internal": true } }, "volumes": { "data": {} },
+        "secrets": { "key": { "file": "/" } }, "configs": { "key": { "file": "/" } },
+    })
+}
+
+/// Translates the full project with one more key in the object at a JSON pointer.
+fn translate_with(pointer: &str, key: &str, value: Value) -> Translation {
+    let mut project = full_project();
+    project.pointer_mut(pointer).expect(pointer)[key] = value;
+    translate(&parse_project(project).expect(key), Path::new("/nowhere")).expect(key)
+}
+
+/// For each kind of object: its harmless keys, those that are left out, and those that are refused. `future` stands for
+/// a key of a later schema.
+const EXPECTED_KEYS: [(&str, [&str; 3]); 18] = [
+    ("", ["version models x-own", "include future", ""]),
+    (
+        "/services/a",
+        [
+            "build develop labels logging profiles",
+            "env_file group_add sysctls ulimits",
+            "credential_spec extends models post_start pre_stop provider use_api_socket future",
+        ],
+    ),
+    ("/services/a/deploy", ["mode placement update_config", "resources", "future"]),
+    ("/services/a/deploy/restart_policy", ["delay window", "future", ""]),
+    ("/services/a/depends_on/db", ["restart", "condition future", ""]),
+    ("/services/a/healthcheck", ["", "future", ""]),
+    ("/services/a/ports/0", ["app_protocol mode name", "host_ip protocol", "future"]),
+    ("/services/a/networks/back", ["gw_priority priority", "ipv6_address mac_address", "future"]),
+    ("/services/a/volumes/0", ["consistency", "future", ""]),
+    ("/services/a/volumes/0/bind", ["selinux", "propagation recursive future", ""]),
+    ("/services/a/volumes/1/volume", ["labels", "", "subpath future"]),
+    ("/services/a/volumes/2/tmpfs", ["", "mode size future", ""]),
+    ("/services/a/secrets/0", ["", "gid mode uid future", ""]),
+    ("/services/a/configs/0", ["", "gid mode uid future", ""]),
+    (
+        "/networks/back",
+        [
+            "attachable labels name",
+            "driver driver_opts enable_ipv6 external internal ipam future",
+            "",
+        ],
+    ),
+    ("/volumes/data", ["labels name", "driver driver_opts external future", ""]),
+    ("/secrets/key", ["labels name", "", "driver driver_opts external template_driver future"]),
+    ("/configs/key", ["labels name", "", "external template_driver future"]),
+];
+
+#[test]
+fn each_level_names_the_keys_that_it_does_not_honour() {
+    for (pointer, lists) in EXPECTED_KEYS {
+        for (list, counts) in lists.into_iter().zip([(0, 0), (1, 0), (0, 1)]) {
+            for key in list.split_whitespace() {
+                let Translation { left_out, errors, .. } = translate_with(pointer, key, json!("1"));
+                assert_eq!(
+                    (left_out.len(), errors.0.len()),
+                    counts,
+                    "{pointer}/{key}: {left_out:?}"
+                );
+                let error = errors.finish(()).err().map(|it| schism::Error::from(it).to_string());
+                for text in left_out.iter().chain(&error) {
+                    assert!(text.contains(&format!("{key}`")), "{text}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn the_value_of_a_key_can_decide_its_treatment() {
+    for (key, value, expected) in [
+        ("driver", json!("bridge"), ""),
+        ("ipam", json!({}), ""),
+        ("internal", json!(false), ""),
+        ("enable_ipv4", json!(true), ""),
+        ("enable_ipv4", json!(false), "`enable_ipv4: false` of the network back"),
+    ] {
+        assert_eq!(translate_with("/networks/back", key, value).left_out.concat(), expected);
+    }
+}
+
+#[test]
+fn a_volume_with_unknown_permissions_does_not_enforce_them() {
+    for (pointer, key, expected) in [
+        ("/volumes/data", "labels", "data:/volume:"),
+        ("/volumes/data", "external", "data:/volume:noperm"),
+        ("/services/a", "group_add", "data:/volume:noperm"),
+    ] {
+        let keys = translate_with(pointer, key, json!(true)).keys;
+        assert_eq!(keys["roles"]["a"]["volumes"][1].as_str(), Some(expected));
+    }
+}
+
+#[test]
+fn the_changes_to_a_job_are_named() {
+    let waits = json!({ "seed": { "condition": "service_completed_successfully" } });
+    let services = json!({
+        "seed": { "image": "a", "restart": "always", "healthcheck": { "test": ["CMD", "id"] } },
+        "web": { "image": "a", "depends_on": waits },
+    });
+    let left_out = read_services(&services).expect("it is valid").left_out;
+    assert_eq!(left_out, ["the restarts of the job seed after a success", "`healthcheck` of seed"]);
 }

@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 
 /// The options of a mount that make no difference here.
 const PLAIN_OPTIONS: [&str; 6] = ["rw", "z", "Z", "cached", "delegated", "consistent"];
+/// The options that set the user and the group of the files of a bind mount.
+const OWNER_OPTIONS: [&str; 2] = ["uid=", "gid="];
 /// The folders whose content the simulated kernel provides.
 const KERNEL_FOLDERS: [&str; 4] = ["/dev", "/proc", "/schism", "/sys"];
 const SHARED_MEMORY: &str = "/dev/shm";
@@ -21,6 +23,8 @@ fn empty(path: &str, is_temporary: bool) -> Mount {
         is_read_only: false,
         is_temporary,
         shared_as: None,
+        checks_permissions: false,
+        owner: [None; 2],
     }
 }
 
@@ -70,19 +74,24 @@ fn read_volume(text: &str, image: &Image, here: &Path) -> Result<Mount, String> 
         text.rsplit_once(':').filter(|(_, last)| !last.starts_with('/')).unwrap_or((text, ""));
     let (source, target) = text.rsplit_once(':').unwrap_or(("", text));
     let options: Vec<&str> = options.split(',').filter(|option| !option.is_empty()).collect();
-    if let Some(option) =
-        options.iter().find(|it| !["ro", "nocopy"].contains(it) && !PLAIN_OPTIONS.contains(it))
-    {
+    let parse_id = |option: &str, key: &str| option.strip_prefix(key)?.parse::<u32>().ok();
+    let is_bind = source.starts_with(['.', '/', '~', '{']) || source.contains('/');
+    let is_known = |option: &str| {
+        ["ro", "nocopy", "noperm"].contains(&option)
+            || PLAIN_OPTIONS.contains(&option)
+            || (is_bind && OWNER_OPTIONS.iter().any(|key| parse_id(option, key).is_some()))
+    };
+    if let Some(option) = options.iter().find(|option| !is_known(option)) {
         return Err(format!(
             "expected `SOURCE:/PATH`, and then perhaps `:ro`, found `{text}:{option}`"
         ));
     }
     let path = find_place(image, target)?;
-    let (base, shared_as) = if source.starts_with(['.', '/', '~', '{']) || source.contains('/') {
+    let (base, shared_as) = if is_bind {
         let (base, real) = find_on_host(source, here)?;
         (base, Some(real.display().to_string()))
     } else {
-        // A new volume gets what the image has in its place.
+        // A new volume gets the files, the owner and the mode of the image's directory.
         let file = image.root.resolve(&path).map_err(|error| error.to_string())?.1;
         let is_filled = file.is_some_and(|it| it.kind() == ImageFile::DIRECTORY)
             && !options.contains(&"nocopy");
@@ -90,7 +99,16 @@ fn read_volume(text: &str, image: &Image, here: &Path) -> Result<Mount, String> 
             if is_filled { Base::Image(image.root.clone(), path.clone()) } else { Base::Empty };
         (base, (!source.is_empty()).then(|| source.to_owned()))
     };
-    Ok(Mount { path, base, is_read_only: options.contains(&"ro"), is_temporary: false, shared_as })
+    Ok(Mount {
+        path,
+        base,
+        is_read_only: options.contains(&"ro"),
+        is_temporary: false,
+        shared_as,
+        // The real owners of a bind mount differ between computers.
+        checks_permissions: !is_bind && !options.contains(&"noperm"),
+        owner: OWNER_OPTIONS.map(|key| options.iter().find_map(|it| parse_id(it, key))),
+    })
 }
 
 /// The mounts of a container, in the order of their paths. `here` is the folder from which real paths count.
@@ -141,9 +159,23 @@ fn has_files(base: &Base) -> bool {
     folder.and_then(|folder| root.list(folder.number).ok()).is_some_and(|names| !names.is_empty())
 }
 
+/// Chooses the base of a named volume among those that its containers would give it.
+///
+/// Docker copies a directory with its owner into the volume for as long as that is empty; see `copyExistingContents` in
+/// Moby. Compose creates independent containers in any order, so among empty directories, one that does not belong to
+/// root wins.
+fn choose_base<'a>(bases: &[&'a Base]) -> Option<&'a Base> {
+    let owned = bases.iter().filter_map(|base| {
+        let Base::Image(root, path) = base else { return None };
+        Some((*base, root.resolve(path).ok()?.1?.user))
+    });
+    let filled = bases.iter().copied().find(|base| has_files(base));
+    filled.or_else(|| Some(owned.max_by_key(|(_, user)| *user != 0)?.0))
+}
+
 /// Takes the container of each role, that of its second version, and the number of its nodes.
 ///
-/// A named volume gets its first content from the first image that has some. A mount keeps its
+/// All users of a named volume get the same [base](choose_base). A mount keeps its
 /// [`shared_as`](Mount::shared_as) only if one container can change what another one sees.
 pub(super) fn join(mut all: Vec<(&mut Container, Option<&mut Container>, u32)>) {
     let mounts = all
@@ -155,10 +187,9 @@ pub(super) fn join(mut all: Vec<(&mut Container, Option<&mut Container>, u32)>) 
     for (old, new, _) in &mut all {
         for mount in &mut old.mounts {
             let Some(name) = mount.shared_as.clone() else { continue };
-            if let Some((_, first, _)) =
-                named.iter().find(|(other, it, _)| *other == name && has_files(&it.base))
-            {
-                mount.base = first.base.clone();
+            let bases = named.iter().filter(|(other, ..)| *other == name).map(|it| &it.1.base);
+            if let Some(base) = choose_base(&Vec::from_iter(bases)) {
+                mount.base = base.clone();
             }
             let overlaps = |other: &str| {
                 Path::new(other).starts_with(&name) || Path::new(&name).starts_with(other)

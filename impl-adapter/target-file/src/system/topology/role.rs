@@ -189,6 +189,11 @@ impl NodeSpec {
         commands.chain(self.actions.commands())
     }
 
+    /// Whether a node may leave its `port` closed: a Compose file only publishes or exposes it, and no client needs it.
+    pub fn has_optional_port(&self) -> bool {
+        self.source.keys.is_port_from_compose && self.ready.is_none() && !self.has_client()
+    }
+
     /// Whether a node is expected to listen at `{port}`. A worker need not.
     pub fn has_port(&self) -> bool {
         let mut texts = self.files.iter().map(|(_, content)| content).chain([&self.start]);

@@ -286,6 +286,7 @@ impl Kernel {
             Some(true) => self.check_empty(index, &place.path)?,
             Some(false) => {}
         }
+        self.check_name_change(&place.path)?;
         self.adopt_parent(&place.path, SharedUseKind::Change)?;
         self.hide_in_base(&place.path)?;
         Ok(matches!(place.location, Location::Base(_)))
@@ -338,6 +339,8 @@ impl Kernel {
         if replaced == Some(true) && !exchanges {
             self.check_empty(index, &new.path)?;
         }
+        self.check_name_change(&old.path)?;
+        self.check_name_change(&new.path)?;
         self.adopt_parent(&new.path, SharedUseKind::Change)?;
         self.report_shared_use(&old.path, SharedUseKind::Change);
         for place in [&mut *old, &mut *new].into_iter().take(1 + usize::from(replaced.is_some())) {

@@ -237,7 +237,7 @@ impl Kernel {
         }
     }
 
-    fn real_status(&mut self, real: &Stat, is_own: bool) -> Status {
+    pub(super) fn real_status(&mut self, real: &Stat, is_own: bool) -> Status {
         let number = self.files.number(real);
         let size = if real.st_mode & S_IFMT == S_IFDIR { BLOCK } else { real.st_size as u64 };
         let sectors = size.div_ceil(BLOCK) * 8;
@@ -277,7 +277,7 @@ impl Kernel {
         }
     }
 
-    fn base_status(file: &BaseFile) -> Status {
+    pub(super) fn base_status(file: &BaseFile) -> Status {
         let (attributes, time) = (&file.attributes, file.modified);
         let is_directory = attributes.kind() == S_IFDIR;
         let size = if is_directory { BLOCK } else { attributes.size };

@@ -237,7 +237,10 @@ impl Kernel {
                 })
             }
             Base::Host(real) => {
-                self.host_file([real.as_os_str().as_bytes(), rest].concat(), &container)
+                let [user, group] = mount.owner;
+                let owner =
+                    [user.unwrap_or(container.user.id), group.unwrap_or(container.user.group)];
+                self.host_file([real.as_os_str().as_bytes(), rest].concat(), owner)
             }
         };
         found.or_else(|| {
@@ -263,8 +266,8 @@ impl Kernel {
         })
     }
 
-    /// A real file belongs to the container's first user, since its real owner differs between computers.
-    fn host_file(&mut self, real: Vec<u8>, container: &Container) -> Option<BaseFile> {
+    /// A real file gets the given owner, since its real one differs between computers.
+    fn host_file(&mut self, real: Vec<u8>, [user, group]: [u32; 2]) -> Option<BaseFile> {
         let path = as_path(&real);
         self.files.paths.uses.push(FileUse::AliasLookup(real.clone()));
         let data = fs::symlink_metadata(path).ok()?;
@@ -272,8 +275,8 @@ impl Kernel {
         let attributes = ImageFile {
             number: self.files.number_of(data.dev(), data.ino()),
             mode: data.mode(),
-            user: container.user.id,
-            group: container.user.group,
+            user,
+            group,
             size: data.len(),
             modified: 0,
             links: 1,

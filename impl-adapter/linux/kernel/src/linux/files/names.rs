@@ -72,6 +72,7 @@ impl Kernel {
         let kind = mode & libc::S_IFMT;
         let shared =
             if kind == libc::S_IFDIR { SharedUseKind::NewFolder } else { SharedUseKind::Change };
+        self.check_new_name(place)?;
         self.adopt_parent(&place.path, shared)?;
         let mask = if kind == libc::S_IFLNK { 0 } else { self.processes.current().settings.umask };
         let mode = Mode::from_bits_retain(self.expect_new_file(
@@ -198,6 +199,7 @@ impl Kernel {
         }
         let Location::Own(_) = new.location else { return self.refuse_new_name(&new) };
         self.check_same_mount([&old.path, &new.path])?;
+        self.check_new_name(&new)?;
         self.adopt_parent(&new.path, SharedUseKind::Change)?;
         self.adopt(&mut old)?;
         let (from, follow) = match old.location {

@@ -130,6 +130,12 @@ impl Kernel {
         if self.files.containers.index_for(&place.path).is_none() {
             return Ok(());
         }
+        if !flags.has(OpenFlags::PATH_ONLY) && !flags.has(OpenFlags::CREATE | OpenFlags::EXCLUSIVE)
+        {
+            let read = if flags.reads() { libc::R_OK } else { 0 };
+            let write = if changes_file(flags) { libc::W_OK } else { 0 };
+            self.check_volume_access(&place.path, read | write)?;
+        }
         match &place.location {
             Location::Base(_) if flags.has(OpenFlags::CREATE | OpenFlags::EXCLUSIVE) => {
                 return fail(EEXIST);
@@ -147,6 +153,7 @@ impl Kernel {
             Location::Own(real)
                 if flags.has(OpenFlags::CREATE) && rustix::fs::lstat(&real[..]).is_err() =>
             {
+                self.check_name_change(&place.path)?;
                 return self.adopt_parent(&place.path, SharedUseKind::Change);
             }
             _ => {}

@@ -1,11 +1,12 @@
 //! The owners and permissions of the files of containers. The real files always belong to the real user, who can read and
-//! change them. So these attributes are only shown: no call but `access` and `chown` is refused because of them.
+//! change them. So the kernel itself checks these attributes: in `access` and `chown`, and for the files of volumes.
 
 use super::attributes::{Attributes, FOREIGN, Status};
-use super::paths::{AtFlags, Location, Place};
+use super::paths::{AtFlags, Location, Place, parent};
 use crate::linux::credentials::{CHANGE_OWNER, OVERRIDE_PERMISSIONS, UNCHANGED};
 use crate::linux::descriptors::Descriptor;
 use crate::linux::{CallResult, Kernel, fail};
+use crate::version::KernelBehaviour;
 use libc::{S_IFDIR, S_IFMT, S_ISGID};
 use schism_files_core::{ContainerMark, Operation, Ownership};
 use schism_linux_trap::Pointer;
@@ -58,6 +59,51 @@ impl Kernel {
         if wanted & libc::W_OK as u32 != 0 && !matches!(place.location, Location::Special(_)) {
             self.check_writable(&place.path)?;
         }
+        self.check_mode(status, wanted)
+    }
+
+    /// Fails if a file exists in a volume, and the running process lacks the `wanted` bits of access(2) for it.
+    pub(super) fn check_volume_access(&mut self, path: &[u8], wanted: i32) -> CallResult {
+        let view = self.files.containers.view_for(path);
+        if !view.is_some_and(|view| view.mount(path).checks_permissions)
+            || !self.boot.has(KernelBehaviour::VolumePermissions)
+            || self.files.volumes.is_replaying
+            || self.credentials().has(OVERRIDE_PERMISSIONS)
+        {
+            return Ok(());
+        }
+        let status = match self.locate(path) {
+            Location::Base(file) => Kernel::base_status(&file),
+            Location::Own(real) => match rustix::fs::lstat(&real[..]) {
+                Ok(status) => self.real_status(&status, true),
+                Err(_) => return Ok(()),
+            },
+            Location::Host | Location::Special(_) | Location::Object(_) => return Ok(()),
+        };
+        if wanted & libc::W_OK != 0 {
+            self.check_writable(path)?;
+        }
+        self.check_mode(&status, wanted as u32)
+    }
+
+    /// Fails if the running process may not add or remove this name in a volume.
+    pub(super) fn check_name_change(&mut self, path: &[u8]) -> CallResult {
+        self.check_volume_access(parent(path), libc::W_OK | libc::X_OK)
+    }
+
+    /// The same for a name that a call creates. If the name exists, the call must fail with `EEXIST` instead.
+    pub(super) fn check_new_name(&mut self, place: &Place) -> CallResult {
+        let view = self.files.containers.view_for(&place.path);
+        let is_checked = view.is_some_and(|view| view.mount(&place.path).checks_permissions);
+        match &place.location {
+            Location::Own(real) if is_checked && rustix::fs::lstat(&real[..]).is_err() => {
+                self.check_name_change(&place.path)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_mode(&mut self, status: &Status, wanted: u32) -> CallResult {
         let credentials = self.credentials();
         let allowed = if credentials.has(OVERRIDE_PERMISSIONS) {
             0o6 | u32::from(status.mode & S_IFMT == S_IFDIR || status.mode & 0o111 != 0)

@@ -72,12 +72,42 @@ impl SystemHarness {
         found
     }
 
-    /// Lets a pass name the services that faults could not hit by themselves.
+    pub(super) fn note_unused_port(&self, run: &mut ServerRun<'_, '_>, node: NodeId) {
+        self.observations.unused_ports.borrow_mut().insert(node);
+        let name = self.system.system.name_of(node);
+        run.note(Some(node), format!("{name} did not open its port within `start-timeout`"));
+    }
+
+    /// The nodes that leave their optional port closed, if this run cannot find that out itself: when faults hit the
+    /// setup, a closed port could be their result.
+    pub(super) fn known_unused_ports(&self) -> Vec<u32> {
+        let is_optional = |node: NodeId| self.system.system.spec_of(node).has_optional_port();
+        if !self.begins_unformed || !self.nodes().any(is_optional) {
+            return Vec::new();
+        }
+        let (nodes, mut known) = (self.header.nodes, lock(&self.system.unused_ports));
+        if let Some(found) = known.get(&nodes) {
+            return found.clone();
+        }
+        let mut trial = SystemHarness::new(Arc::clone(&self.system), &Schedule::new(nodes));
+        trial.execute(&trial.header.clone());
+        let unused = trial.observations.unused_ports.take();
+        let found: Vec<u32> = unused.iter().map(|node| node.0).collect();
+        known.extend((!is_cancelled()).then(|| (nodes, found.clone())));
+        found
+    }
+
+    /// Lets a pass name the services that faults could not hit by themselves, and the ports that stayed closed.
     pub(super) fn record_containers(&self, remarks: &mut Remarks) {
         let system = &self.system.system;
         for name in self.observations.completed.borrow().iter().map(|node| system.name_of(*node)) {
             let text = format!("{name} as a running service: it exits with 0, and stays stopped");
             remarks.account.leave_out(Topic::Role, &format!("one-shot {name}"), text);
+        }
+        for node in self.observations.unused_ports.borrow().iter() {
+            let name = system.name_of(*node);
+            let text = format!("the port of {name}: nothing listened on it within `start-timeout`");
+            remarks.account.leave_out(Topic::Role, &format!("port {name}"), text);
         }
         for role in system.roles.iter().filter(|role| role.spec.is_attached()) {
             let (name, host) = (&role.name, system.name_of(role.host));
