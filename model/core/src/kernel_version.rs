@@ -128,6 +128,10 @@ behaviours! {
     5 => OwnRunDirectory,
     /// A tight loop between two readings of the clock takes time, and so does `getcpu`.
     5 => SelfTimedLoops,
+    /// The owners and permissions of the files in a volume are enforced.
+    5 => VolumePermissions,
+    /// The accounts and directories of packaged daemons exist.
+    5 => PackagedDaemons,
 }
 
 /// A version of the simulated kernel. The default is the latest.
