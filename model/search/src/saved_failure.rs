@@ -99,6 +99,8 @@ impl SavedFailure {
     pub fn parse(text: &str) -> SavedFailure {
         // Some editors put a byte order mark at the start of a file.
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        // Otherwise the first comment would hide all other lines.
+        let text = &if text.contains('\n') { text.to_owned() } else { text.replace('\r', "\n") };
         let field = |name| fields(text, name).next().map(str::to_owned);
         SavedFailure {
             target: field("target"),

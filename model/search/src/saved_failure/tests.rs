@@ -83,3 +83,10 @@ fn an_earlier_name_of_a_clause_means_the_same_clause() {
         assert!(Clause::ALL.iter().any(|clause| clause.name() == *now), "{now}");
     }
 }
+
+#[test]
+fn lines_may_end_with_a_carriage_return_alone() {
+    let text = "# target store\n# time virtual\nnodes 1\n@0ms crash n1\n";
+    let saved = SavedFailure::parse(&text.replace('\n', "\r"));
+    assert_eq!((saved.target.as_deref(), saved.text.as_str()), (Some("store"), text));
+}
