@@ -114,6 +114,47 @@ fn a_second_fault_hits_the_points_of_the_recovery_from_the_first() {
     assert_eq!(schedule.matches("crash n1").count(), 2, "{schedule}");
 }
 
+/// Has a file for each key, and moves the values into a checkpoint after every tenth write.
+struct Checkpointing {
+    writes: u64,
+}
+
+impl Node for Checkpointing {
+    type Spec = PutGet;
+    type Message = ();
+    type Timer = ();
+    type View = ();
+
+    fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
+        let Event::Request { id, op } = event else { return };
+        let (Put(key, _) | Get(key)) = op;
+        let files = [format!("k{key}"), format!("checkpoint-k{key}")];
+        if let Put(_, value) = op {
+            io.disk().put(&files[0], &value.to_le_bytes());
+            self.writes += 1;
+            if self.writes.is_multiple_of(10) {
+                // The bug: it removes the value before the checkpoint has it.
+                io.disk().put(&files[1], &[]);
+                io.disk().put(&files[0], &[]);
+                io.disk().put(&files[1], &value.to_le_bytes());
+            }
+            return io.ok(id, None);
+        }
+        let bytes = files.iter().find_map(|file| io.disk().get(file)?.try_into().ok());
+        io.ok(id, bytes.map(u64::from_le_bytes));
+    }
+
+    fn view(&self) {}
+}
+
+#[test]
+fn a_single_fault_hits_a_checkpoint_that_only_many_writes_cause() {
+    let check = isolated_check(|_: &mut Io<_>| Checkpointing { writes: 0 }, "checkpointing", 100);
+    let check = check.nodes(1).linearizable().survives(Nemesis::new().crashes());
+    let checked = check.try_run(&mut |_| {}).expect("it can be checked");
+    assert_eq!(first_failure(&checked).0, ["single fault"], "{}", checked.report);
+}
+
 #[test]
 fn a_correct_system_finishes_both_levels_on_any_number_of_threads() {
     let [one, four] = [1, 4].map(|jobs| {

@@ -279,7 +279,14 @@ impl<'a, Op> Table<'a, Op> {
         };
         match fault {
             Fault::Disk { .. } | Fault::FileDamage { .. } => {
-                let outages = [PowerLoss, Crashes, Stops].map(|kind| outage(kind, node.clone()));
+                // A failed write is missing anyway, and a power loss could undo the node's reaction to the error.
+                let kinds = match fault {
+                    Fault::Disk {
+                        what: DiskFault::Fails { call: DiskCall::Write, .. }, ..
+                    } => [Crashes, PowerLoss, Stops],
+                    _ => [PowerLoss, Crashes, Stops],
+                };
+                let outages = kinds.map(|kind| outage(kind, node.clone()));
                 let is_allowed = |it: &Fault| cluster.allows(it) && *cluster.shape.faults.end() > 1;
                 let down = outages.into_iter().find(is_allowed).filter(|_| node == self.victim);
                 [
