@@ -2,9 +2,9 @@
 //!
 //! They belong to the process, and not to each thread: libc and Go repeat each change in all threads.
 
-use super::files::PACKAGED_DAEMONS;
 use super::{CallResult, Kernel, fail};
 use crate::User;
+use crate::version::KernelBehaviour;
 use libc::{EINVAL, EPERM};
 use schism_linux_trap::{Errno, Pointer};
 use std::rc::Rc;
@@ -233,7 +233,7 @@ impl Kernel {
 
     /// Whether the running process sees service accounts as names of its own user; see `files/services.rs`.
     pub(super) fn has_service_accounts(&self) -> bool {
-        self.boot.has(PACKAGED_DAEMONS) && self.files.containers.current.is_none()
+        self.boot.has(KernelBehaviour::PackagedDaemons) && self.files.containers.current.is_none()
     }
 
     /// The user and the group of a process. 0 means the running one. One that has ended counts as that.

@@ -28,7 +28,6 @@ pub(super) use content::{OpenFile, Position, WriteFlags};
 pub(super) use copies::remove_folder;
 pub(super) use inotify::Watcher;
 pub(super) use paths::{AtFlags, WORKING_DIRECTORY};
-pub(super) use services::PACKAGED_DAEMONS;
 pub(super) use stamps::Stamps;
 pub(super) use syncs::RunningSync;
 

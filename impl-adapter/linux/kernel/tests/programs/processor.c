@@ -88,7 +88,36 @@ static void work_in_many_ways(void) {
     printf("%lx\n%.0f\n", hash, (now() - start) * 1e6);
 }
 
+/* Triples a loop until it takes this time, and prints its iterations. Each has two instructions. */
+static void time_itself(double (*clock)(void), double seconds) {
+    long iterations = 1;
+    double start;
+    do {
+        long left = iterations *= 3;
+        start = clock();
+        __asm__ volatile("1: dec %0; jnz 1b" : "+r"(left));
+    } while (clock() - start < seconds);
+    printf("%ld\n", iterations);
+}
+
+/* Estimates the missing iterations from the time so far, as the .NET runtime does, and prints all of them. */
+static void extrapolate(void) {
+    long done = 0, next = 300;
+    double start = now(), elapsed;
+    do {
+        done += next;
+        __asm__ volatile("1: dec %0; jnz 1b" : "+r"(next));
+        elapsed = now() - start;
+        next = done * (10e-6 - elapsed) / elapsed + 4;
+    } while (elapsed < 10e-6);
+    printf("%ld\n", done);
+}
+
 int main(int count, char **words) {
+    if (!strcmp(words[1], "timed-50us")) time_itself(now, 50e-6);
+    if (!strcmp(words[1], "timed-100ms")) time_itself(now, 0.1);
+    if (!strcmp(words[1], "timed-by-counter")) time_itself(counter, 50e-6);
+    if (!strcmp(words[1], "extrapolates")) extrapolate();
     if (!strcmp(words[1], "benchmark")) measure_speed(now);
     if (!strcmp(words[1], "cpu-benchmark")) measure_speed(cpu_time);
     if (!strcmp(words[1], "counter-benchmark")) measure_speed(counter);

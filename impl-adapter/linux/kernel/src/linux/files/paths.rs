@@ -4,13 +4,14 @@
 use super::aliases::Aliases;
 use super::containers::BaseFile;
 use super::restrictions::Restrictions;
-use super::services::{PACKAGED_DAEMONS, ServiceFolder, belongs_to_service, possible_folders};
+use super::services::{ServiceFolder, belongs_to_service, possible_folders};
 use super::special::Special;
 use crate::Boot;
 use crate::linux::arguments::flags;
 use crate::linux::descriptors::{Body, Descriptor, ObjectId};
 use crate::linux::used_files::FileUse;
 use crate::linux::{CallResult, Kernel, fail, unsupported};
+use crate::version::KernelBehaviour;
 use libc::{ENOENT, ENOTDIR};
 use schism_linux_trap::{Errno, Pointer};
 use std::collections::BTreeMap;
@@ -186,7 +187,8 @@ impl Paths {
                 ..own(format!("/{index}").as_bytes())
             });
         }
-        self.service_base = boot.has(PACKAGED_DAEMONS).then(|| [base, b"/service"].concat());
+        self.service_base =
+            boot.has(KernelBehaviour::PackagedDaemons).then(|| [base, b"/service"].concat());
         self.aliases = Aliases::new(boot);
         self.mounts[0].create()?;
         if boot.container.is_some() {

@@ -5,15 +5,11 @@
 
 use super::paths::{as_path, below};
 use crate::linux::credentials::USER;
-use crate::version::KernelBehaviour;
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::fs;
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
-
-/// The behaviour of the kernel versions that support packaged daemons.
-pub(crate) const PACKAGED_DAEMONS: KernelBehaviour = KernelBehaviour::OwnRunDirectory;
 
 /// The ids of service accounts and their groups; see `SYS_UID_MAX` in login.defs(5).
 const SERVICE_IDS: Range<u32> = 1..1000;

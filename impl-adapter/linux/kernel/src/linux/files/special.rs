@@ -7,7 +7,6 @@ mod sockets;
 
 use super::content::Position;
 use super::paths::as_path;
-use super::services::PACKAGED_DAEMONS;
 use crate::linux::assertions::LIBRARY_PATH;
 use crate::linux::descriptors::{Body, ObjectId};
 use crate::linux::io::Device;
@@ -122,8 +121,12 @@ impl Kernel {
     pub(super) fn special_file(&self, path: &[u8]) -> Option<Special> {
         let node = self.boot.node;
         Some(match &*String::from_utf8_lossy(path) {
-            "/etc/passwd" => text(self.files.accounts.users(self.boot.has(PACKAGED_DAEMONS))),
-            "/etc/group" => text(self.files.accounts.groups(self.boot.has(PACKAGED_DAEMONS))),
+            "/etc/passwd" => {
+                text(self.files.accounts.users(self.boot.has(KernelBehaviour::PackagedDaemons)))
+            }
+            "/etc/group" => {
+                text(self.files.accounts.groups(self.boot.has(KernelBehaviour::PackagedDaemons)))
+            }
             "/etc/nsswitch.conf" => text("passwd: files\ngroup: files\nhosts: files dns"),
             "/etc/hostname" => text(self.host_name()),
             "/etc/machine-id" => text(format!("{node:02x}").repeat(16)),
