@@ -200,6 +200,8 @@ pub struct Account {
     /// The earliest one.
     pub undecided_case: Option<UndecidedCase>,
     pub small_cases: super::injection_point::SmallCaseCoverage,
+    /// The seeds with which several programs were started together. An account that was read from JSON has none.
+    pub startups: std::collections::BTreeSet<u64>,
 }
 
 impl Account {
@@ -288,6 +290,7 @@ impl Account {
         self.lacks_client |= other.lacks_client;
         self.raised.merge(&other.raised);
         self.small_cases.add(&other.small_cases);
+        self.startups.extend(&other.startups);
         other.undecided_case.iter().for_each(|case| self.add_undecided_case(case.clone()));
     }
 

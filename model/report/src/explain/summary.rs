@@ -156,7 +156,10 @@ pub fn fact_notes(account: &Account) -> Vec<(&'static str, String)> {
 }
 
 fn small_case_lines(account: &Account) -> Vec<String> {
-    labelled("covered", &account.small_cases.describe().unwrap_or_default(), 3)
+    let startups = Some(account.startups.len() as u64).filter(|count| *count > 0);
+    let startups = startups.map(|count| format_count(count, "startup"));
+    let parts = Vec::from_iter(account.small_cases.describe().into_iter().chain(startups));
+    labelled("covered", &parts.join("; "), 3)
 }
 
 fn program_fact_lines(account: &Account) -> Vec<String> {

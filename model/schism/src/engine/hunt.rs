@@ -19,7 +19,7 @@ use super::shrink::{CaseSchedules, shrink_failure, shrink_hunt_failure};
 use super::subject::clock::{Deadline, Stopwatch};
 use super::subject::hunt_result::{Finding, HuntResult};
 use super::subject::{RunVerdict, Subject};
-use super::trials::cases::{case_in_slot, set_up_seed, settle_of_cases};
+use super::trials::cases::{case_in_slot, set_up_seed, settle_of_cases, shared_startup};
 use super::trials::make_trials;
 use super::trials::small_cases::{case_limit, listing_points, small_cases};
 use claimed_settle::run_within_claim;
@@ -423,6 +423,8 @@ impl CaseRunner {
                 plan.count(&case.schedule, &run.trace.steps, worker.tally.unknown == undecided);
             worker.tally.account_mut().small_cases.add(&counts);
         }
+        let startup = run.as_ref().and_then(|_| shared_startup(&engine.subject, &case.schedule));
+        worker.tally.account_mut().startups.extend(startup);
         let has_failed = run.as_ref().is_some_and(|it| it.stop.is_some());
         if has_failed {
             worker

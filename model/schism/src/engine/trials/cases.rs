@@ -6,6 +6,7 @@ use super::timeouts::{declared_timeouts, measured_timeouts};
 use crate::engine::execute::Engine;
 use crate::engine::settings::Settings;
 use crate::engine::subject::Subject;
+use schism_core::fault::Hazard;
 use schism_core::schedule::{Schedule, Timing};
 use schism_history::id::NodeId;
 use schism_history::seed::Seed;
@@ -404,4 +405,11 @@ pub(crate) fn with_set_up_of(subject: &Subject<AnyNode>, other: Seed, seed: Seed
     } else {
         seed
     }
+}
+
+/// The seed of the startup that a case shares with others. `None` unless several programs could race in it, and no
+/// step starts them anew.
+pub(crate) fn shared_startup(subject: &Subject<AnyNode>, case: &Schedule<AnyOp>) -> Option<u64> {
+    let can_race = case.nodes > 1 && !case.claim.has_hazard(Hazard::StartupFaults);
+    (subject.policy().shares_set_ups && can_race).then_some(case.seed.0 & SET_UP_BITS)
 }
