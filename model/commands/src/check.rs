@@ -121,7 +121,7 @@ fn unprinted_part(
     match text.strip_prefix(printed).filter(|_| !printed.is_empty()) {
         Some(rest) => rest.trim_start_matches('\n').to_owned(),
         None if has_tables && checked.verdict == CheckVerdict::Pass => text.to_owned(),
-        None => console.abridge(text, checked.verdict),
+        None => console.abridge_result(text, checked),
     }
 }
 
@@ -307,7 +307,7 @@ pub(crate) fn search(
     let on_report = &mut |checked: &CheckReport| {
         let text = checked.report.trim_end();
         first.get_or_insert_with(|| text.to_owned());
-        let text = console.borrow().abridge(text, checked.verdict);
+        let text = console.borrow().abridge_result(text, checked);
         // Ignore write errors: printing the end of the result reports them.
         let _ = bar.suspend(|| console.borrow_mut().print(&format!("{text}\n")));
     };

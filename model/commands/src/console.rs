@@ -6,13 +6,15 @@ use anstream::{AutoStream, ColorChoice};
 use clap::builder::styling::{AnsiColor, Style};
 use indicatif::{ProgressDrawTarget, ProgressState, ProgressStyle};
 use schism::campaign::{ReplayRuns, StopFlag};
-use schism::check::CheckVerdict;
 use schism::check::internal::FAILED_SET_UP;
+use schism::check::{CheckReport, CheckVerdict};
 use schism::error::Error;
 use schism::explain::{abridge_failure, abridge_pass, format_number};
 use std::cell::Cell;
 use std::io::{ErrorKind, IsTerminal, Read, Write};
 use std::time::Duration;
+
+const DETAILS_HINT: &str = "--verbose prints the full report, with commands for debugging";
 
 /// The streams that a command reads from and writes to.
 pub struct Streams<'a> {
@@ -187,11 +189,16 @@ impl<'a, 's> Console<'a, 's> {
     pub(crate) fn abridge(&self, report: &str, verdict: CheckVerdict) -> String {
         match verdict {
             CheckVerdict::Pass if self.abridges => abridge_pass(report),
-            CheckVerdict::Fail if self.abridges => abridge_failure(
-                report,
-                "--verbose prints the full report, with commands for debugging",
-            ),
+            CheckVerdict::Fail if self.abridges => abridge_failure(report, DETAILS_HINT),
             _ => report.to_owned(),
+        }
+    }
+
+    /// Like [`Console::abridge`]. It uses the priorities that the result has for the rows of its report.
+    pub(crate) fn abridge_result(&self, report: &str, checked: &CheckReport) -> String {
+        match checked.verdict {
+            CheckVerdict::Fail if self.abridges => checked.abridge_failure(report, DETAILS_HINT),
+            verdict => self.abridge(report, verdict),
         }
     }
 

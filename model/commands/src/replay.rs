@@ -123,7 +123,7 @@ fn replay_input<'a>(
     match output.checked.verdict {
         CheckVerdict::Pass if has_tables => console.print(&text)?,
         _ if args.explain => console.print(&text)?,
-        verdict => console.print(&console.abridge(&text, verdict))?,
+        _ => console.print(&console.abridge_result(&text, &output.checked))?,
     }
     if let (Some(file), Some(format)) = (&args.history, format) {
         console.print(&write_run_history(file, format, &output)?)?;

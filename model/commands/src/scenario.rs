@@ -217,7 +217,7 @@ impl<'a> ScenarioRun<'a> {
                 // The expectations and measurements of a scenario that passed are its result.
                 let report = match result.checked.verdict {
                     CheckVerdict::Pass if !args.vary => report,
-                    verdict => console.abridge(&report, verdict),
+                    _ => console.abridge_result(&report, &result.checked),
                 };
                 console.print(report.trim_end())?;
                 let exit = Exit::of(result.checked.verdict, &options.stop);

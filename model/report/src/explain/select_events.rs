@@ -260,7 +260,8 @@ fn add_node_changes<N: Node>(context: &FailureContext<'_, N>, rows: &mut Vec<Tim
                     record.at,
                     RowPriority::NodeChange,
                     TimelineColumn::Node(node),
-                    format!("✗ {reason}"),
+                    // A step that crashes a node at once has the same text.
+                    format!("✗ {}", if *reason == "crashed" { "crashes" } else { reason }),
                 )
             }
             (EventKind::Up(incarnation), Some(node))

@@ -10,7 +10,7 @@ use crate::engine::run::try_run;
 use crate::engine::saved::shrink_saved::refresh_saved;
 use crate::engine::settings::{env_var, print_to_stderr, report_folder, running_test};
 use schism_history::error::Error;
-use schism_report::explain::{abridge_failure, abridge_pass};
+use schism_report::explain::abridge_pass;
 use schism_report::html_report;
 use schism_search::saved_failure;
 use schism_search::saved_failure::orphans::Regressions;
@@ -103,7 +103,9 @@ fn store_result(name: &str, id: &str, mut checked: CheckReport) -> String {
         }));
     }
     match details.map(|path| path.display().to_string()) {
-        Some(path) if checked.counterexample.is_some() => abridge_failure(&checked.report, &path),
+        Some(path) if checked.counterexample.is_some() => {
+            checked.abridge_failure(&checked.report, &path)
+        }
         Some(path) if checked.verdict == CheckVerdict::Pass && !summary.is_empty() => {
             format!("{}\n  details   {path}", abridge_pass(&summary))
         }
