@@ -198,7 +198,7 @@ fn a_run_shows_when_a_node_recovers_and_which_fault_had_no_effect_because_of_it(
     let boot = |io: &mut Io<Store>| Store::new(MemoryStore::boot((false, true), io));
     let trace = execute(&schedule, &boot, Recording { events: true, ..Recording::ALL });
     let notes: Vec<_> = trace.steps.iter().map(|step| step.note.as_deref()).collect();
-    let note = "the claim allows 1 down at once, and n2 is still recovering";
+    let note = "the fault model allows 1 down at once, and n2 is still recovering";
     assert_eq!(notes, [None, None, Some(note), None]);
     let recovery = trace.events.iter().filter_map(|record| match record.kind {
         EventKind::Recovering(recovering) => {

@@ -74,7 +74,7 @@ fn sabotage_is_noticed_only_if_it_affects_the_claim() {
     assert_eq!(again.tally.sabotage, with.tally.sabotage, "the same cases, the same first one");
     let without = checked(Nemesis::new().crashes(), Thoroughness::Full);
     assert_eq!(caught(&without), [false, false, true, true, false, true], "{}", without.report);
-    let said = "sync does nothing: NOT NOTICED, the claim leaves power loss out";
+    let said = "sync does nothing: NOT NOTICED, the fault model leaves power loss out";
     assert!(without.report.replace("\n            ", " ").contains(said), "{}", without.report);
 }
 

@@ -139,7 +139,7 @@ fn a_scenario_whose_faults_did_nothing_is_unknown() {
     // The nodes don't know this fault, and the claim doesn't name the other one.
     for (step, reason) in [
         ("@elected  disturb n2 brownout 3", "disturb n2 brownout 3: n2 knows no fault brownout"),
-        ("@elected  isolate leader", "isolate leader: the claim does not name partitions"),
+        ("@elected  isolate leader", "isolate leader: the fault model does not name partitions"),
     ] {
         let checked = stage(step);
         assert_eq!(checked.verdict, CheckVerdict::Unknown, "{}", checked.report);

@@ -131,7 +131,10 @@ fn clients_ask_the_application_and_a_claim_can_name_the_dependency() {
          @20ms crash n1",
     );
     assert_eq!(trace.history.operations[0].node, Some(NodeId(2)));
-    assert_eq!(trace.steps[1].note.as_deref(), Some("the claim names crashes only of database"));
+    assert_eq!(
+        trace.steps[1].note.as_deref(),
+        Some("the fault model names crashes only of database")
+    );
     assert!(trace.steps[2].took_effect);
 }
 

@@ -195,10 +195,10 @@ fn faults_outside_the_claim_have_no_effect() {
     let mut schedule = schedule(vec![at(1, crash(1)), at(2, crash(2))]);
     schedule.claim = Nemesis::new().crashes().down_at_most(1);
     let trace = execute(&schedule, &Gossip::boot, Recording::default());
-    assert_eq!(trace.steps[1].note.as_deref(), Some("the claim allows 1 down at once"));
+    assert_eq!(trace.steps[1].note.as_deref(), Some("the fault model allows 1 down at once"));
     schedule.claim = Nemesis::new();
     let trace = execute(&schedule, &Gossip::boot, Recording::default());
-    assert_eq!(trace.steps[0].note.as_deref(), Some("the claim does not name crashes"));
+    assert_eq!(trace.steps[0].note.as_deref(), Some("the fault model does not name crashes"));
     assert_eq!(trace.counts.faults.iter().sum::<u64>(), 0);
 }
 

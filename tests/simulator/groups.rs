@@ -173,7 +173,10 @@ fn a_scenario_crashes_the_leader_of_one_group() {
 fn the_fault_model_leaves_each_group_its_majority() {
     let trace = run("nodes 5 survives damage; @1s wipe n4; @1s wipe n5; @1s wipe n1", &boot(false));
     let notes: Vec<_> = trace.steps.iter().map(|step| step.note.as_deref()).collect();
-    assert_eq!(notes, [None, Some("the claim allows damage on a minority of group Orders"), None]);
+    assert_eq!(
+        notes,
+        [None, Some("the fault model allows damage on a minority of group Orders"), None]
+    );
 
     let restarted = |other: &str| {
         let steps = format!("@1s crash {other}; @1s crash n5; @2s available majority within 1s");

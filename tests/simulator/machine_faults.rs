@@ -159,7 +159,7 @@ fn a_crash_loop_restarts_its_node_each_time_and_restart_all_crashes_every_node()
     let trace = run_with_events("stops down:1", "@10ms rolling-restart every 200ms");
     assert_eq!(ups(&trace), [(1, 110), (2, 310), (3, 510)]);
     let trace = run_with("crashes down:1", "@10ms restart-all");
-    assert_eq!(note(&trace, 0), Some("the claim allows 1 down at once"));
+    assert_eq!(note(&trace, 0), Some("the fault model allows 1 down at once"));
 }
 
 #[test]
@@ -246,7 +246,11 @@ fn a_full_disk_fails_every_write_until_there_is_space() {
     assert_eq!(values(&trace), [2, 2, 20], "two halves and a whole; the third was ok");
     assert_eq!(fault_count(&trace, FaultKind::DiskErrors), 1);
     let trace = run_with("disk-errors crashes down:1", &format!("{full}; @11ms crash n1"));
-    assert_eq!(note(&trace, 1), Some("the claim allows 1 down at once"), "n2 may stop any time");
+    assert_eq!(
+        note(&trace, 1),
+        Some("the fault model allows 1 down at once"),
+        "n2 may stop any time"
+    );
 }
 
 #[test]
@@ -302,14 +306,14 @@ fn the_claim_limits_the_number_of_damaged_nodes() {
         [2, 3, 4].map(|step| note(&trace, step)),
         [
             None,
-            Some("the claim allows damage on 1 in a run"),
-            Some("the claim allows damage on 1 in a run"),
+            Some("the fault model allows damage on 1 in a run"),
+            Some("the fault model allows damage on 1 in a run"),
         ]
     );
     let trace = run_with("damage disk-lies damaged:3", steps);
     assert_eq!(note(&trace, 4), Some("n3 has nothing durable"));
     let trace = run_with("damage damaged:0", "@10ms wipe n1");
-    assert_eq!(note(&trace, 0), Some("the claim allows damage on 0 in a run"));
+    assert_eq!(note(&trace, 0), Some("the fault model allows damage on 0 in a run"));
 }
 
 #[test]

@@ -64,8 +64,8 @@ fn manual_steps_lose_repeat_and_reorder_messages_if_the_claim_allows_it() {
     assert_eq!(with("repeat n1 -> n2;repeat n1 -> n2;deliver n1 -> n2"), (3, now(1)));
     let trace = run("nodes 3\n@0ms by-hand\n@+0ms c0 -> n1 put k1 1\n@+0ms deliver c0 -> n1\n\
          @+0ms lose n1 -> n2\n@+0ms repeat n1 -> n2\n@+0ms deliver the 2nd n1 -> n2");
-    let said = ["the claim does not name loss", "the claim does not name doubles"];
-    assert_eq!(notes(&trace), [&said[..], &["the claim does not name overtaking"]].concat());
+    let said = ["the fault model does not name loss", "the fault model does not name doubles"];
+    assert_eq!(notes(&trace), [&said[..], &["the fault model does not name overtaking"]].concat());
 }
 
 #[test]

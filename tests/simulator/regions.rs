@@ -135,10 +135,10 @@ fn the_down_limit_counts_regions() {
         let steps = run(2, &format!("{claim}; {steps}")).steps;
         steps.into_iter().map(|step| step.note.unwrap_or_default()).collect()
     };
-    let limit = "the claim allows 1 region down at once";
+    let limit = "the fault model allows 1 region down at once";
     assert_eq!(
         notes("crashes regions:2+2 down:1"),
         ["", limit, "", limit, "", "nothing to change"]
     );
-    assert_eq!(notes("crashes")[1], "the claim names no regions");
+    assert_eq!(notes("crashes")[1], "the fault model names no regions");
 }

@@ -367,7 +367,7 @@ pub(crate) struct Check {
     #[arg(long, conflicts_with = "save", verbatim_doc_comment)]
     pub no_save: bool,
     /// If a saved failure passes now, do not also run
-    /// variations of it
+    /// its neighbours
     #[arg(long, verbatim_doc_comment)]
     pub no_neighbours: bool,
     /// Run only part K of N of the search; `report` joins
@@ -440,7 +440,7 @@ pub(crate) struct Replay {
     #[arg(long, verbatim_doc_comment)]
     pub explain: bool,
     /// If the saved failure passes now, do not also run
-    /// variations of it
+    /// its neighbours
     #[arg(long, verbatim_doc_comment)]
     pub no_neighbours: bool,
     /// Report latencies, refused operations, time without

@@ -153,7 +153,7 @@ impl fmt::Display for SabotageResult {
             (None, false, sabotage) => {
                 write!(
                     f,
-                    "{words}: NOT NOTICED, the claim leaves {} out",
+                    "{words}: NOT NOTICED, the fault model leaves {} out",
                     sabotage.required_faults()
                 )
             }

@@ -422,7 +422,7 @@ impl<'a, N: Node> PathFollower<'a, N> {
             this.add_step(Action::Fault(fault.clone()))
                 && this.add_step(Action::Fault(Fault::Restart { node: target() }))
         });
-        if restarted { Ok(()) } else { Err("the claim does not allow a restart") }
+        if restarted { Ok(()) } else { Err("the fault model does not allow a restart") }
     }
 
     /// Runs `action`, and removes the steps that it added if it returns false.

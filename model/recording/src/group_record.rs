@@ -133,7 +133,7 @@ impl Groups {
                 voters.iter().filter(|it| *it != node && !is_damaged(*it)).collect();
             if voters.contains(node) && !intact.has_majority_of(voters) {
                 return Err(format!(
-                    "the claim allows damage on a minority of group {}",
+                    "the fault model allows damage on a minority of group {}",
                     group.name
                 ));
             }

@@ -114,7 +114,7 @@ fn describe_down_limit(claim: &Nemesis, limit: u32) -> String {
         1 => " region",
         _ => " regions",
     };
-    format!("the claim allows {limit}{unit} down at once")
+    format!("the fault model allows {limit}{unit} down at once")
 }
 
 /// Checks that the claim names the hazard of an operator's step.
@@ -130,7 +130,7 @@ fn may_operate<T: GuardedNode>(
         _ => step.hazard(),
     };
     let missing = hazard.filter(|hazard| !claim.has_hazard(*hazard));
-    missing.map_or(Ok(()), |hazard| Err(format!("the claim does not name {}", hazard.word())))
+    missing.map_or(Ok(()), |hazard| Err(format!("the fault model does not name {}", hazard.word())))
 }
 
 impl<T: GuardedNode> ClaimGuard for [T] {
@@ -164,10 +164,13 @@ impl<T: GuardedNode> ClaimGuard for [T] {
         }
         let Some(kind) = fault.kind() else { return Ok(()) };
         if !claim.includes(kind) {
-            return Err(format!("the claim does not name {}", kind.word()));
+            return Err(format!("the fault model does not name {}", kind.word()));
         }
         if matches!(fault, Fault::ResetLink { .. }) && !claim.has_link_resets() {
-            return Err(format!("the claim does not name {}", schism_core::fault::LINK_RESETS));
+            return Err(format!(
+                "the fault model does not name {}",
+                schism_core::fault::LINK_RESETS
+            ));
         }
         if is_aborted {
             return Err("the experiment was aborted".to_owned());
@@ -177,7 +180,10 @@ impl<T: GuardedNode> ClaimGuard for [T] {
                 return Err("this fault cannot be limited to files".to_owned());
             }
             if !claim.allows_damage(what, files) {
-                return Err(format!("the claim names only {}", claim.damage_words().join(" and ")));
+                return Err(format!(
+                    "the fault model names only {}",
+                    claim.damage_words().join(" and ")
+                ));
             }
         }
         let roles: Vec<&str> = claim.roles(kind).collect();
@@ -192,7 +198,7 @@ impl<T: GuardedNode> ClaimGuard for [T] {
         if roles.is_empty() || (targets.len() <= 2 && targets.iter().any(is_allowed)) {
             return Ok(());
         }
-        Err(format!("the claim names {} only of {}", kind.word(), roles.join(" and ")))
+        Err(format!("the fault model names {} only of {}", kind.word(), roles.join(" and ")))
     }
 
     fn may_go_down(&self, claim: &Nemesis, node: NodeId) -> Result<(), String> {
@@ -217,7 +223,7 @@ impl<T: GuardedNode> ClaimGuard for [T] {
         let state = &self[node.index()];
         match action.role {
             _ if !claim.allows_action(&action.name) => {
-                Err(format!("the claim does not name {}", word_of_action(&action.name)))
+                Err(format!("the fault model does not name {}", word_of_action(&action.name)))
             }
             _ if action.joins() => Ok(()),
             None if !state.is_up()
@@ -253,7 +259,7 @@ impl<T: GuardedNode> ClaimGuard for [T] {
         what: RegionFault,
     ) -> Result<Vec<Fault>, String> {
         if claim.regions.sizes.is_empty() {
-            return Err("the claim names no regions".to_owned());
+            return Err("the fault model names no regions".to_owned());
         }
         let members = with_ids(self).filter(|(id, _)| claim.regions.are_together(*id, node));
         let mut faults = Vec::new();
@@ -278,7 +284,7 @@ impl<T: GuardedNode> ClaimGuard for [T] {
         let limit = claim.damage_limit().unwrap_or((self.len() as u32).saturating_sub(1) / 2);
         let damaged = self.iter().filter(|node| node.is_damaged()).count();
         if !self[node.index()].is_damaged() && damaged as u32 >= limit {
-            return Err(format!("the claim allows damage on {limit} in a run"));
+            return Err(format!("the fault model allows damage on {limit} in a run"));
         }
         Ok(())
     }

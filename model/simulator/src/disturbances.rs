@@ -41,7 +41,7 @@ impl<N: Node> Simulator<'_, N> {
         let declared = self.schedule.claim.disturbances();
         let own = declared.iter().find(|declared| declared.name == *name);
         if own.is_none() && !declared.is_empty() {
-            return Err(format!("the claim does not name disturb:{name}"));
+            return Err(format!("the fault model does not name disturb:{name}"));
         }
         if self.process(id).is_blocked() {
             return Err(format!("{id} is paused"));

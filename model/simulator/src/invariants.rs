@@ -31,14 +31,14 @@ impl<N: Node> Simulator<'_, N> {
             });
             assert!(
                 down <= limit.max(unavailable_before),
-                "a bug in Schism: after `{fault}`, {down} nodes are down, and the claim is `{claim}`"
+                "a bug in Schism: after `{fault}`, {down} nodes are down, and the fault model is `{claim}`"
             );
         }
         if let Some(limit) = claim.damage_limit() {
             let damaged = self.processes.iter().filter(|process| process.damaged).count();
             assert!(
                 damaged <= limit as usize,
-                "a bug in Schism: after `{fault}`, {damaged} nodes are damaged, and the claim is `{claim}`"
+                "a bug in Schism: after `{fault}`, {damaged} nodes are damaged, and the fault model is `{claim}`"
             );
         }
     }

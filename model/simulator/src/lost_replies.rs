@@ -85,7 +85,7 @@ impl<N: Node> Simulator<'_, N> {
             _ => unreachable!(),
         };
         if what.loss == ReplyLoss::Reset && ReplyLoss::reset_word(&self.schedule.claim).is_none() {
-            return Err(format!("the claim does not name {LINK_RESETS}"));
+            return Err(format!("the fault model does not name {LINK_RESETS}"));
         }
         if what.loss == ReplyLoss::Crash {
             let id = server.ok_or("a crash needs the node that replies")?;

@@ -133,7 +133,7 @@ impl<N: Node> Simulator<'_, N> {
         let id = self.resolve(node)?;
         let declared = self.schedule.claim.disturbances();
         if !declared.is_empty() && declared.iter().all(|own| own.name != name) {
-            return Err(format!("the claim does not name {name}"));
+            return Err(format!("the fault model does not name {name}"));
         }
         if self.process(id).is_blocked() {
             return Err(format!("{id} is paused"));

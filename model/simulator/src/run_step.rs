@@ -173,7 +173,7 @@ impl<N: Node> Simulator<'_, N> {
         {
             assert!(
                 self.schedule.claim.includes(kind),
-                "a bug in Schism: `{fault}` is not claimed"
+                "a bug in Schism: `{fault}` is outside the fault model"
             );
             self.trace.counts.faults[kind as usize] += 1;
             if self.has_expectations {

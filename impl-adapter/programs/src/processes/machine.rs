@@ -187,7 +187,7 @@ impl Machine {
             let memory = self.memory.take().map_or_else(|| MemoryFaults::new(root), Ok)?;
             self.memory.insert(memory).change(fault, argument);
         } else if LOOKUP_FAULTS.contains(&fault) {
-            let unclaimed = || Error::other("the claim names no fault of lookups");
+            let unclaimed = || Error::other("the fault model names no fault of lookups");
             self.lookups.as_mut().ok_or_else(unclaimed)?.begin(step, fault, argument)?;
         }
         self.may_exit |= fault.may_end_program();
@@ -213,14 +213,14 @@ impl Machine {
     }
 
     fn disk(&mut self) -> std::result::Result<&mut NodeDisk, &'static str> {
-        self.disk.as_mut().ok_or("the claim names no fault of disks")
+        self.disk.as_mut().ok_or("the fault model names no fault of disks")
     }
 
     fn change_clock(
         &mut self,
         change: impl FnOnce(&mut NodeClock) -> Result<()>,
     ) -> std::result::Result<(), String> {
-        let clock = self.clock.as_mut().ok_or("the claim names no fault of clocks")?;
+        let clock = self.clock.as_mut().ok_or("the fault model names no fault of clocks")?;
         change(clock).map_err(|error| error.to_string())
     }
 

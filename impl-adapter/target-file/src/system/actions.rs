@@ -164,7 +164,7 @@ impl Topology {
     pub fn verify_claimed_actions(&self, claim: &Nemesis) -> Result<(), Error> {
         claim.disturbances().iter().try_for_each(|own| match &*own.name {
             ALL_ACTIONS if self.action_set().all.is_empty() => {
-                Err(Error::new("the claim `actions` needs a table [actions.NAME]"))
+                Err(Error::new("the fault model `actions` needs a table [actions.NAME]"))
             }
             REMOVE_MEMBER => self.verify_action(REMOVE_MEMBER, own.is_lasting),
             word => action_of_word(word).map_or(Ok(()), |name| self.verify_action(name, false)),

@@ -144,7 +144,7 @@ fn a_node_that_recovers_counts_as_down() {
     });
     let trace =
         run(&check, "nodes 3 quiet survives crashes down:1; @500ms crash n1; @1500ms crash n1");
-    let note = "the claim allows 1 down at once, and n2 is still recovering";
+    let note = "the fault model allows 1 down at once, and n2 is still recovering";
     assert_eq!(trace.steps[0].note.as_deref(), Some(note));
     assert!(trace.steps[1].took_effect);
 }

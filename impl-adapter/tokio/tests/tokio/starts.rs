@@ -100,7 +100,7 @@ fn a_node_that_joins_late_is_down_until_then() {
     let trace = check.subject.run(&check.subject.parse(text).unwrap(), EVERYTHING);
     assert_eq!(starts(&trace, 3), [4000]);
     let notes = [0, 1].map(|step| trace.steps[step].note.clone().unwrap());
-    assert_eq!(notes, ["n3 joins later", "the claim allows 1 down at once"]);
+    assert_eq!(notes, ["n3 joins later", "the fault model allows 1 down at once"]);
     assert_eq!(trace.history.operations[0].outcome, schism::history::Outcome::Refused);
     assert!(matches!(trace.end, End::Settled { .. }), "{:?}", trace.end);
 }

@@ -35,7 +35,7 @@ pub(crate) struct Report {
     /// is fixed
     #[arg(long, verbatim_doc_comment)]
     pub replay: bool,
-    /// With --replay: do not run variations of a
+    /// With --replay: do not run neighbours of a
     /// failure that passes now
     #[arg(long, requires = "replay", verbatim_doc_comment)]
     pub no_neighbours: bool,

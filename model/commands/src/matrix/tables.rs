@@ -40,7 +40,7 @@ pub(super) fn text(matrix: &Matrix, conclusions: &[Conclusions]) -> String {
             lines.extend(curve(&target.target, sweep));
         }
         if !target.not_claimed.is_empty() && !target.rows.is_empty() {
-            let text = format!("not claimed: {}", target.not_claimed.join(", "));
+            let text = format!("outside the fault model: {}", target.not_claimed.join(", "));
             lines.extend(labelled("", &text, 3));
         }
         lines.extend(target.score.iter().flat_map(describe_score));

@@ -318,9 +318,7 @@ pub(super) fn schedule_entry<Op: Display>(
     let header = label_lines("steps", fold(&lines.join(" ")));
     let mut footer = Vec::new();
     if schedule.steps.iter().any(counts_effects) {
-        footer.push(
-            "# an effect is one send, response, write, sync, timer or trace event".to_owned(),
-        );
+        footer.push("# an effect is one send, response, write, sync, timer or fact".to_owned());
     }
     if schedule.noise.is_some() {
         footer.push(format!(

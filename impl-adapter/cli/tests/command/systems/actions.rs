@@ -94,7 +94,7 @@ fn a_search_interrupts_an_action() {
         &["lost acknowledged write", "act n1 compact"],
     );
     store.assert_run("", &check(&["--cases=5", "--verbose"]), 0, &["actions compact"]);
-    let unclaimed = "the actions that the claim does not name: compact";
+    let unclaimed = "the actions that the fault model does not name: compact";
     store.assert_run(broken, &check(&["--cases=3", "--nemesis=crashes"]), 0, &[unclaimed]);
 }
 
@@ -138,8 +138,8 @@ fn a_node_that_is_away_counts_as_down() {
         @0ms c0 -> n1 put k1 1; @+0ms act n1 drain; @+1s crash n2; @+0ms act n1 compact
         @+0ms undo n1 drain; @+1s crash n3";
     let expected = [
-        "the claim allows 1 down at once",
-        "the claim does not name action:compact",
+        "the fault model allows 1 down at once",
+        "the fault model does not name action:compact",
         "n3 ✗ crashed",
     ];
     store.assert_replay("virtual", keys, steps, 0, &expected);

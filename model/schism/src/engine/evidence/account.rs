@@ -166,7 +166,8 @@ fn name_unclaimed_actions(claim: &Nemesis, account: &mut Account) {
     let unclaimed: Vec<&str> =
         actions.filter(|name| *name != REMOVE_MEMBER && !claim.allows_action(name)).collect();
     if !unclaimed.is_empty() {
-        let text = format!("the actions that the claim does not name: {}", unclaimed.join(", "));
+        let text =
+            format!("the actions that the fault model does not name: {}", unclaimed.join(", "));
         account.leave_out(Topic::Fault, "unclaimed actions", text);
     }
 }

@@ -163,7 +163,7 @@ pub(crate) fn confirm(
         let found =
             run_regression_test(&engine, (saved, &centre), path, (&mut replayed, &mut stats))?;
         failing =
-            found.map(|it| (it, stats.tried - 1, "a variation of a saved failure".to_owned()));
+            found.map(|it| (it, stats.tried - 1, "a neighbour of a saved failure".to_owned()));
     }
     let mut confirmed = Confirmation {
         name: engine.subject.name.clone(),
