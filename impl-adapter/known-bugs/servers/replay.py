@@ -5,6 +5,7 @@ Besides `target` and `fails`, which Schism reads, a schedule has these comments:
 
   # needs ORIGIN PACKAGE...   the server; the first package has its version, as in `nomad=1.4.9`
   # prints TEXT               optional: a text in the report that tells this bug from others
+  # builds SOURCE FLAG...     optional: a C file in `found` to compile, for a bug in a library
 
 Each version from `conda-forge`, `pypi` or `debian-testing` gets its own folder, and nothing else is changed. A package
 of `debian` must be installed already, as `.ci/programs soak` does on Debian 12. No `image` is pulled: save it as
@@ -71,6 +72,10 @@ def unpack(apt: list[str], packages: list[str], folder: Path) -> None:
             words = shlex.join(map(str, [loader, "--library-path", libraries, program]))
             script.write_text(f'#!/bin/sh\nexec {words} "$@"\n')
             script.chmod(0o755)
+        elif any(libraries.glob("*.so.*")):
+            path, executable = shlex.quote(str(libraries)), shlex.quote(str(program))
+            script.write_text(f'#!/bin/sh\nLD_LIBRARY_PATH={path} exec {executable} "$@"\n')
+            script.chmod(0o755)
         else:
             script.symlink_to(program)
 
@@ -99,8 +104,14 @@ def install(origin: str, packages: list[str], folder: Path) -> None:
     (folder / "complete").touch()
 
 
+def build(source: str, flags: list[str], folder: Path) -> None:
+    """Compiles a C file against the library that is unpacked in the folder, and puts the program into its `bin`."""
+    paths = [f"-I{folder}/usr/include", f"-L{folder}/usr/lib/x86_64-linux-gnu"]
+    run("cc", "-o", folder / "bin" / Path(source).stem, FOUND / source, *paths, *flags)
+
+
 def comments_of(file: Path) -> dict[str, str]:
-    return dict(re.findall(r"^# (needs|prints|target|fails) +(.+)$", file.read_text(), re.M))
+    return dict(re.findall(r"^# (needs|prints|builds|target|fails) +(.+)$", file.read_text(), re.M))
 
 
 def folder_of(packages: list[str], programs: Path) -> Path:
@@ -137,6 +148,9 @@ def replay(schedule: Path, options: argparse.Namespace) -> tuple[str, str]:
     image = options.programs / f"{folder.name}.tar" if origin == "image" else None
     try:
         install(origin, packages, folder)
+        if "builds" in comments:
+            source, *flags = comments["builds"].split()
+            build(source, flags, folder)
     except NotInstalled as error:
         return "FAILED", f"{packages[0]} from {origin} is not installed: {error}"
     if image and not image.exists():
