@@ -160,13 +160,30 @@ impl Service<'_> {
         self.errors.extend(refused.iter().map(|key| format!("`{key}` is not supported")));
     }
 
+    /// Records the parts of `deploy` that are left out or refused, and a `scale` that `deploy` overrides.
+    fn check_deploy(&mut self) {
+        let keys = self.keys;
+        self.check_keys(&keys::DEPLOY, &keys.deploy.others);
+        if keys.scale.is_some() && keys.scale != keys.replicas() {
+            self.leave_out("scale");
+        }
+        let Some(policy) = &keys.deploy.restart_policy else { return };
+        self.check_keys(&keys::RESTART_POLICY, &policy.others);
+        match &*policy.condition {
+            // The default of the specification is `any`, but Compose never restarts such a container.
+            "" => self.leave_out("deploy.restart_policy"),
+            // Docker limits the number of restarts only for `on-failure`.
+            "any" | "always" | "unless-stopped" if policy.max_attempts > Some(0) => {
+                self.leave_out("deploy.restart_policy.max_attempts");
+            }
+            _ => {}
+        }
+    }
+
     fn translate(&mut self) {
         let keys = self.keys;
         self.check_keys(&keys::SERVICE, &keys.others);
-        self.check_keys(&keys::DEPLOY, &keys.deploy.others);
-        if let Some(policy) = &keys.deploy.restart_policy {
-            self.check_keys(&keys::RESTART_POLICY, &policy.others);
-        }
+        self.check_deploy();
         let is_known = |part| matches!(part, "linux" | "amd64" | "x86_64" | "v1" | "v2" | "v3");
         if keys.platform.as_ref().is_some_and(|platform| !platform.split('/').all(is_known)) {
             self.errors.push("`platform` must be linux/amd64".to_owned());
@@ -179,7 +196,7 @@ impl Service<'_> {
         self.set_list("tmpfs", tmpfs);
         let restart = self.restart_policy();
         self.set("restart", restart);
-        let replicas = keys.deploy.replicas.or(keys.scale);
+        let replicas = keys.replicas();
         if self.is_job() {
             self.left_out.extend(
                 (replicas > Some(1)).then(|| format!("the replicas of the job {}", self.name)),
@@ -284,8 +301,18 @@ impl Service<'_> {
                     continue;
                 }
             };
-            let ports = port.published.iter().filter(|ports| !ports.0.is_empty());
-            published.extend(ports.map(|ports| format!("{}:{}{suffix}", ports.0, port.target.0)));
+            let Some(Scalar(ports)) = port.published.as_ref().filter(|it| !it.0.is_empty()) else {
+                continue;
+            };
+            published.push(format!("{ports}:{}{suffix}", port.target.0));
+            // In Docker, a replica that finds no free host port fails to start.
+            let replicas = keys.replicas().unwrap_or(1);
+            if let Some(count) = count_ports(ports).filter(|it| *it < replicas && !self.is_job()) {
+                self.left_out.push(format!(
+                    "`ports.published: {ports}` of {} for all but {count} of its {replicas} replicas",
+                    self.name
+                ));
+            }
         }
         self.set_list("publish", published);
     }
@@ -415,6 +442,13 @@ impl Service<'_> {
         }
         names
     }
+}
+
+/// The number of ports in `8080` or `8080-8081`.
+fn count_ports(ports: &str) -> Option<i64> {
+    let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
+    let distance = last.parse::<u16>().ok()?.checked_sub(first.parse::<u16>().ok()?)?;
+    Some(i64::from(distance) + 1)
 }
 
 /// Converts a duration of Go to a time of target files. Those below a second have the same form.

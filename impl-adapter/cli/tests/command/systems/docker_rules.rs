@@ -203,6 +203,17 @@ fn a_published_port_may_stay_closed_unless_the_target_file_names_it() {
     run(&target, &services, steps, 2, "does not listen");
 }
 
+#[test]
+fn a_report_names_the_ports_and_health_checks_that_it_did_not_check() {
+    let ports = [81, 82].map(|port| json!({ "target": port, "published": port }));
+    let api = shell("sleep 9999", json!({ "ports": ports }));
+    let (target, check) = (project("", &[]), "check my.toml --seed 1 --jobs 1 --cases 1");
+    target.write("compose.json", &json!({ "services": { "api": api } }).to_string());
+    target.expect(check, 3, "all requests: no client or test ran");
+    target.write("compose.json", &json!({ "services": { "api": checked(api) } }).to_string());
+    target.expect(check, 0, "the published ports of api");
+}
+
 /// `copyExistingContents` in Moby gives a new volume the owner and the mode of the image's directory.
 #[test]
 fn a_user_needs_permission_to_change_a_volume() {

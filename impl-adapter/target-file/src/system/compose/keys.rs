@@ -60,20 +60,24 @@ pub(super) const SERVICE: Level = Level {
     unknown: Refused,
 };
 
-/// Only Swarm reads the harmless keys.
+/// On a single host, `mode: global` means one container. The name of a service resolves to the addresses of its
+/// replicas, as with `endpoint_mode: dnsrr`. Only Swarm reads the other harmless keys.
 pub(super) const DEPLOY: Level = Level {
     prefix: "deploy.",
     rows: &[
-        (Harmless, "endpoint_mode labels mode placement rollback_config update_config"),
-        (LeftOut, "resources"),
+        (
+            Harmless,
+            "endpoint_mode=dnsrr labels mode=global mode=replicated placement rollback_config update_config",
+        ),
+        (LeftOut, "endpoint_mode mode resources"),
     ],
     unknown: Refused,
 };
 
-/// Compose ignores both keys; see `getRestartPolicy` in its `pkg/compose/create.go`.
+/// The specification defines both keys, but Compose ignores them; see `getRestartPolicy` in its `pkg/compose/create.go`.
 pub(super) const RESTART_POLICY: Level = Level {
     prefix: "deploy.restart_policy.",
-    rows: &[(Harmless, "delay window")],
+    rows: &[(LeftOut, "delay window")],
     unknown: LeftOut,
 };
 

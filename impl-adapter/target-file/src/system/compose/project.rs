@@ -89,6 +89,10 @@ pub(super) struct Service {
 }
 
 impl Service {
+    pub(super) fn replicas(&self) -> Option<i64> {
+        self.deploy.replicas.or(self.scale)
+    }
+
     pub(super) fn has_containers(&self) -> bool {
         self.scale != Some(0) && self.deploy.replicas != Some(0)
     }

@@ -140,7 +140,7 @@ fn a_key_that_is_not_supported_is_refused_by_its_name() {
 fn full_project() -> Value {
     let mount = |kind: &str| json!({ "type": kind, "source": "data", "target": format!("/{kind}"), kind: {} });
     let service = json!({
-        "image": "a", "deploy": { "restart_policy": {} }, "depends_on": { "db": {} }, "healthcheck": {},
+        "image": "a", "deploy": { "restart_policy": { "condition": "any" } }, "depends_on": { "db": {} }, "healthcheck": {},
         "ports": [{ "target": 80 }], "networks": { "back": {} },
         "volumes": [mount("bind"), mount("volume"), mount("tmpfs")],
         "secrets": [{ "source": "key" }], "configs": [{ "source": "key" }],
@@ -171,8 +171,8 @@ const EXPECTED_KEYS: [(&str, [&str; 3]); 18] = [
             "credential_spec extends models post_start pre_stop provider use_api_socket future",
         ],
     ),
-    ("/services/a/deploy", ["mode placement update_config", "resources", "future"]),
-    ("/services/a/deploy/restart_policy", ["delay window", "future", ""]),
+    ("/services/a/deploy", ["placement update_config", "endpoint_mode mode resources", "future"]),
+    ("/services/a/deploy/restart_policy", ["", "delay window future", ""]),
     ("/services/a/depends_on/db", ["restart", "condition future", ""]),
     ("/services/a/healthcheck", ["", "future", ""]),
     ("/services/a/ports/0", ["app_protocol mode name", "host_ip protocol", "future"]),
@@ -226,6 +226,39 @@ fn the_value_of_a_key_can_decide_its_treatment() {
         ("enable_ipv4", json!(false), "`enable_ipv4: false` of the network back"),
     ] {
         assert_eq!(translate_with("/networks/back", key, value).left_out.concat(), expected);
+    }
+}
+
+#[test]
+fn the_parts_of_deploy_that_are_not_honoured_are_named() {
+    let policy = |condition: &str| json!({ "condition": condition, "max_attempts": 2 });
+    for (key, value, expected) in [
+        ("restart_policy", policy("on-failure"), ""),
+        ("restart_policy", policy("none"), ""),
+        ("restart_policy", policy("any"), "`deploy.restart_policy.max_attempts` of a"),
+        ("restart_policy", json!({ "max_attempts": 2 }), "`deploy.restart_policy` of a"),
+        ("mode", json!("replicated"), ""),
+        ("mode", json!("global"), ""),
+        ("mode", json!("replicated-job"), "`deploy.mode` of a"),
+        ("endpoint_mode", json!("dnsrr"), ""),
+        ("endpoint_mode", json!("vip"), "`deploy.endpoint_mode` of a"),
+    ] {
+        assert_eq!(translate_with("/services/a/deploy", key, value).left_out.concat(), expected);
+    }
+    let services = json!({ "a": { "image": "a", "scale": 3, "deploy": { "replicas": 2 } } });
+    assert_eq!(read_services(&services).expect("it is valid").left_out, ["`scale` of a"]);
+}
+
+#[test]
+fn a_host_port_that_some_replicas_lack_is_named() {
+    for (published, expected) in [
+        ("8080", "`ports.published: 8080` of a for all but 1 of its 2 replicas"),
+        ("8080-8081", ""),
+        ("", ""),
+    ] {
+        let ports = json!([{ "target": 80, "published": published }]);
+        let services = json!({ "a": { "image": "a", "scale": 2, "ports": ports } });
+        assert_eq!(read_services(&services).expect("it is valid").left_out.concat(), expected);
     }
 }
 

@@ -164,6 +164,19 @@ impl Topology {
         all
     }
 
+    /// The names of the roles that publish a TCP port, but have neither `port` nor `ready` for the setup to wait for.
+    pub fn roles_with_unchecked_ports(&self) -> Vec<&str> {
+        let mut names = Vec::new();
+        for role in self.named_roles().iter().filter(|role| !role.is_job()) {
+            let mut ports = role.spec.container().into_iter().flat_map(|it| &it.endpoint.published);
+            if ports.any(|port| !port.is_udp) && !role.spec.has_port() && role.spec.ready.is_none()
+            {
+                names.push(role.name.as_str());
+            }
+        }
+        names
+    }
+
     /// Checks that each fixed address belongs to exactly one node.
     pub(in crate::system) fn verify_addresses(&self) -> Result<(), KeyErrors> {
         let mut taken = Vec::new();

@@ -97,7 +97,8 @@ impl SystemHarness {
         found
     }
 
-    /// Lets a pass name the services that faults could not hit by themselves, and the ports that stayed closed.
+    /// Lets a pass name the services that faults could not hit by themselves, and the ports that stayed closed or
+    /// were not checked.
     pub(super) fn record_containers(&self, remarks: &mut Remarks) {
         let system = &self.system.system;
         for name in self.observations.completed.borrow().iter().map(|node| system.name_of(*node)) {
@@ -108,6 +109,12 @@ impl SystemHarness {
             let name = system.name_of(*node);
             let text = format!("the port of {name}: nothing listened on it within `start-timeout`");
             remarks.account.leave_out(Topic::Role, &format!("port {name}"), text);
+        }
+        let unchecked = system.roles_with_unchecked_ports().join(", ");
+        if !unchecked.is_empty() {
+            let text =
+                format!("the published ports of {unchecked}: set `port` to check that one is open");
+            remarks.account.leave_out(Topic::Role, "published ports", text);
         }
         for role in system.roles.iter().filter(|role| role.spec.is_attached()) {
             let (name, host) = (&role.name, system.name_of(role.host));

@@ -42,9 +42,13 @@ fn describe_smoke_test(system: &Topology, account: &mut Account) {
         let text = format!("any check of {}, for lack of a health check", names.join(", "));
         account.leave_out(Topic::Role, "health", text);
     }
-    let text = "all requests: only health checks ran. To add a test, write an executable tests/eventually_works that uses \
-                the services by their names, and check a target file that `extends` this one with `tests = \"tests\"`";
-    account.leave_out(Topic::Operation, "any", text.to_owned());
+    let has_checks = system.specs().any(|spec| spec.health.is_some());
+    let reason = if has_checks { "only health checks ran" } else { "no client or test ran" };
+    let text = format!(
+        "all requests: {reason}. To add a test, write an executable tests/eventually_works that uses \
+         the services by their names, and check a target file that `extends` this one with `tests = \"tests\"`"
+    );
+    account.leave_out(Topic::Operation, "any", text);
 }
 
 impl SystemHarness {
