@@ -37,8 +37,9 @@ use leaps::{leaps, walk};
 use loads::replace_requests_by_loads;
 use merge_faults::{join_fault_and_end, replace_pair_by_isolation, replace_pair_by_simple_fault};
 use programs::{pin_stalls, reduce_program_steps, remove_settings};
+pub use remove::remove_only_step;
 use remove::{
-    fix_times, remove_all_steps, remove_nodes, remove_pairs, remove_ranges,
+    fix_times, remove_all_steps, remove_awaited_steps, remove_nodes, remove_pairs, remove_ranges,
     remove_steps_with_fixed_times, replace_request_by_wait, unchain_answers,
 };
 use simplify_faults::{
@@ -218,7 +219,7 @@ impl<Op> Offer<Op> {
 impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
     /// Passes that are cheap and remove much come first; those that only simplify the text come
     /// last.
-    const PASSES: [Pass<Op>; 23] = [
+    const PASSES: [Pass<Op>; 24] = [
         walk,
         remove_idle_time,
         fix_times,
@@ -242,6 +243,7 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         shorten_load,
         leaps,
         narrow_claim,
+        remove_awaited_steps,
     ];
 
     /// The passes for schedules that run in real time. The others try many candidates for a text that
@@ -259,7 +261,7 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
 
     /// The passes for simulated runs that take as long as those in real time. They keep the seed, so that
     /// the runs can share their start.
-    const COSTLY_PASSES: [Pass<Op>; 19] = [
+    const COSTLY_PASSES: [Pass<Op>; 20] = [
         remove_idle_time,
         remove_noise,
         keep_fault_and_test,
@@ -279,6 +281,7 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         shorten_gap,
         wait_for_event,
         narrow_claim,
+        remove_awaited_steps,
     ];
 
     const REMOVE_PASSES: [Pass<Op>; 16] = [
@@ -309,7 +312,7 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         reduce_program_steps,
         remove_settings,
     ];
-    const VERIFY_PASSES: [Pass<Op>; 2] = [narrow_claim, remove_each_step];
+    const VERIFY_PASSES: [Pass<Op>; 3] = [narrow_claim, remove_each_step, remove_awaited_steps];
 
     /// Creates a shrinker that starts from a failing schedule. It removes nodes as long as the
     /// schedule's claim makes sense; see [`Nemesis::smallest_cluster`].

@@ -2,7 +2,7 @@
 //! entry is never hidden.
 
 use super::entries::topic::{self, BLANK};
-use super::entries::{Entry, Priority, Report};
+use super::entries::{Entry, Priority, Report, Row};
 use super::layout::{WIDTH, label_lines, labelled, limit_lines, truncate, width};
 use Cut::{Diagram, Examples, Join, Lines, Output, Reasons, Remove, Repeats, Rows};
 
@@ -13,9 +13,9 @@ mod tests;
 /// Number of lines for a failure with up to [`FEW_STEPS`] steps. Each further step adds two.
 pub(super) const FAILURE_LINES: usize = 45;
 pub(super) const FEW_STEPS: usize = 8;
-/// Of a schedule with more steps, only the first and the last [`STEPS_AT_EACH_END`] are printed.
+/// Of a schedule with more steps, about [`STEPS_KEPT`] are printed.
 const STEPS_MAX: usize = 30;
-const STEPS_AT_EACH_END: usize = 10;
+const STEPS_KEPT: usize = 20;
 const PASS_LINES: usize = 10;
 /// The quoted output of a node is not cut to fewer lines.
 const EXCERPT_MIN: usize = 8;
@@ -164,7 +164,24 @@ impl Report {
         let steps = self.select("steps").flat_map(|entry| &entry.rows);
         let steps = steps.filter(|row| !row.is_omitted).count();
         let limit = FAILURE_LINES + 2 * steps.saturating_sub(FEW_STEPS);
-        self.fit(&FAILURE_DETAILS, FAILURE_CUTS, limit - 1)
+        let short = self.clone().fit(&FAILURE_DETAILS, FAILURE_CUTS, limit - 1);
+        if self.has(topic::OUTPUT) || from_text::has_log_line(&short) {
+            return short;
+        }
+        let extra_lines = self.protect_warnings();
+        self.fit(&FAILURE_DETAILS, FAILURE_CUTS, limit - 1 + extra_lines)
+    }
+
+    /// Reduces `recorded` to the warnings that follow a fault, if it has any, and exempts it from all cuts. Returns
+    /// the number of lines that it needs, including the blank line after it.
+    fn protect_warnings(&mut self) -> usize {
+        let is_warning = |row: &Row| row.priority == Priority::Decisive;
+        let Some(entry) = self.select("recorded").find(|it| it.rows.iter().any(is_warning)) else {
+            return 0;
+        };
+        entry.rows.retain(is_warning);
+        topic::TEXT.clone_into(&mut entry.topic);
+        entry.render().len() + 1
     }
 
     fn fit(mut self, details: &[&str], cuts: &[Cut], limit: usize) -> String {
@@ -248,7 +265,7 @@ impl Report {
         }
     }
 
-    /// Omits the middle of a long schedule, and points to the file that has all steps.
+    /// Omits steps of a long schedule, and points to the file that has all steps.
     fn shorten_schedule(&mut self) {
         if self.select("steps").all(|entry| entry.rows.len() <= STEPS_MAX) {
             return;
@@ -264,7 +281,7 @@ impl Report {
         self.remove("reproduce");
         for entry in self.select("steps").filter(|entry| entry.rows.len() > STEPS_MAX) {
             entry.full_list = full_list;
-            entry.omit(STEPS_AT_EACH_END..entry.rows.len() - STEPS_AT_EACH_END);
+            entry.omit_steps();
         }
     }
 }
@@ -273,6 +290,26 @@ impl Entry {
     fn omit(&mut self, rows: std::ops::Range<usize>) {
         for row in &mut self.rows[rows] {
             row.is_omitted = true;
+        }
+    }
+
+    /// Omits requests before other steps, and the middle of the schedule before its ends.
+    fn omit_steps(&mut self) {
+        let count = self.rows.len();
+        let mut ranking = Vec::from_iter(0..count);
+        ranking.sort_by_cached_key(|index| {
+            let row = &self.rows[*index];
+            let is_request = row.lines.first().is_some_and(|line| from_text::is_request(line));
+            (row.count > 1, is_request, (*index).min(count - 1 - index))
+        });
+        for index in ranking.into_iter().skip(STEPS_KEPT) {
+            self.rows[index].is_omitted = true;
+        }
+        // The mark takes a line, so omitting a single step saves nothing.
+        for run in self.rows.chunk_by_mut(|one, next| one.is_omitted && next.is_omitted) {
+            if let [row] = run {
+                row.is_omitted &= row.count > 1;
+            }
         }
     }
 

@@ -8,7 +8,9 @@ use super::describe::format_count;
 use super::entries::Priority;
 use super::failure_context::FailureContext;
 use super::full_run::EventPrinter;
-use super::log_line::{is_own_note, is_own_warning, is_warning, pattern, shorten_line};
+use super::log_line::{
+    is_own_note, is_own_warning, is_stall_note, is_warning, pattern, shorten_line,
+};
 use schism_core::node::Node;
 use schism_history::id::NodeId;
 use schism_history::time::Time;
@@ -27,12 +29,7 @@ pub struct Comparison {
 /// The pattern of a log line or a file operation, and its node.
 fn pattern_of(record: &EventRecord, has_real_files: bool) -> Option<(NodeId, String)> {
     let text = match &record.kind {
-        // The simulator logs each thread delay that a step causes.
-        EventKind::Log { level: "WARN", text, .. }
-            if text.starts_with("thread ") && text.contains("` stalls ") =>
-        {
-            return None;
-        }
+        EventKind::Log { level: "WARN", text, .. } if is_stall_note(text) => return None,
         EventKind::Log { level, text, .. } if !is_own_warning(level, text) => line_pattern(text),
         EventKind::FileOperation(text) => pattern(text),
         EventKind::Wrote(file, _) if !has_real_files => pattern(&format!("writes {file}")),

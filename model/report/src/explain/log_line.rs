@@ -42,6 +42,11 @@ pub(super) fn is_own_note(line: &str) -> bool {
     line.contains("wakes up with ") && line.ends_with(" inputs ready at once")
 }
 
+/// Whether a line is the note that the simulator logs for each thread delay that a step causes.
+pub(super) fn is_stall_note(line: &str) -> bool {
+    line.starts_with("thread ") && line.contains("` stalls ")
+}
+
 /// A text without its numbers, be they decimal or hexadecimal.
 pub(crate) fn pattern(text: &str) -> String {
     let is_number = |word: &str| {

@@ -6,9 +6,12 @@
 
 use super::failure_context::FailureContext;
 use super::layout::{printable, truncate, width};
-use super::log_line::{is_own_warning, is_warning, pattern, shorten_line};
+use super::log_line::{
+    is_own_note, is_own_warning, is_stall_note, is_warning, pattern, shorten_line,
+};
 use super::timeline::{RowKind, RowShape, TimelineRow};
 use schism_core::node::Node;
+use schism_core::schedule::Action;
 use schism_history::history::Moment;
 use schism_history::id::NodeId;
 use schism_history::time::Time;
@@ -21,6 +24,10 @@ use std::time::Duration;
 const PUNCTUAL_MAX: Duration = Duration::from_millis(50);
 /// Messages that occur more often, apart from their numbers, are routine such as heartbeats.
 const ROUTINE_MIN: usize = 12;
+/// A warning within this time after a fault counts as a reaction to the fault.
+const REACTION_TIME_MAX: Duration = Duration::from_secs(1);
+/// Maximum number of such warnings that outrank all other rows.
+const REACTIONS_MAX: usize = 2;
 
 /// A message that a node has sent, or a line that it has printed.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -31,6 +38,8 @@ pub(crate) struct Activity {
     text: String,
     /// The number of messages or lines for which it stands.
     count: usize,
+    /// Whether it is one of the first warnings that follow a fault.
+    pub is_reaction: bool,
 }
 
 /// The result of sending a message.
@@ -115,13 +124,19 @@ impl ProgramActivity {
         // Traffic and output take turns, so that a flood of one leaves room for the other.
         let mut all: Vec<(usize, Candidate)> =
             lists.into_iter().flat_map(|list| list.into_iter().enumerate()).collect();
-        all.sort_by_key(|(rank, candidate)| (candidate.is_routine, *rank));
+        mark_reactions(context, all.iter_mut().map(|(_, candidate)| candidate).collect());
+        all.sort_by_key(|(rank, it)| (!it.activity.is_reaction, it.is_routine, *rank));
         ProgramActivity(all.into_iter().map(|(_, candidate)| candidate).collect())
     }
 
-    /// Leaves out the lines that nodes have printed.
+    /// The number of warnings that follow a fault.
+    pub(crate) fn reaction_count(&self) -> usize {
+        self.0.iter().filter(|candidate| candidate.activity.is_reaction).count()
+    }
+
+    /// Leaves out the lines that nodes have printed, except for warnings that follow a fault.
     pub(crate) fn only_traffic(mut self) -> ProgramActivity {
-        self.0.retain(|candidate| candidate.activity.receiver.is_some());
+        self.0.retain(|it| it.activity.receiver.is_some() || it.activity.is_reaction);
         self
     }
 
@@ -138,6 +153,38 @@ impl ProgramActivity {
         chosen.sort_by_key(|candidate| candidate.index);
         chosen.into_iter().map(|candidate| (candidate.at.time, &candidate.activity)).collect()
     }
+}
+
+/// Marks the first warnings that follow a fault. A comparison misses them if its passing run has that fault, too.
+fn mark_reactions<N: Node>(context: &FailureContext<'_, N>, mut candidates: Vec<&mut Candidate>) {
+    let steps = context.counterexample.schedule.steps.iter().zip(&context.trace.steps);
+    let faults =
+        steps.filter(|(step, it)| it.took_effect && matches!(step.action, Action::Fault(_)));
+    let faults = Vec::from_iter(faults.filter_map(|(_, record)| record.ran_at));
+    let compared = context.comparison.as_ref().map(|it| &it.only_failing);
+    candidates.sort_by_key(|candidate| candidate.index);
+    let reactions = candidates.into_iter().filter(|candidate| {
+        compared.is_none_or(|indices| !indices.contains(&candidate.index))
+            && is_reaction(&context.trace.events[..=candidate.index], &faults)
+    });
+    for candidate in reactions.take(REACTIONS_MAX) {
+        candidate.activity.is_reaction = true;
+        candidate.is_routine = false;
+    }
+}
+
+/// Whether the last event is a warning that comes soon after one of the `faults`. Many programs print warnings at
+/// each start, so a warning does not count if its node has started since the fault.
+fn is_reaction(events: &[EventRecord], faults: &[Moment]) -> bool {
+    let Some(line) = events.last() else { return false };
+    let EventKind::Log { level, text, .. } = &line.kind else { return false };
+    if !is_warning(level, text) || is_own_note(text) || is_stall_note(text) {
+        return false;
+    }
+    let Some(fault) = faults.iter().filter(|fault| **fault <= line.at).max() else { return false };
+    let mut since_fault = events.iter().rev().take_while(|it| it.at >= *fault);
+    line.at.time.since(fault.time) <= REACTION_TIME_MAX
+        && !since_fault.any(|it| it.node == line.node && matches!(it.kind, EventKind::Up(_)))
 }
 
 /// The number of rows before a record. The effects of an event share its order number: they follow a step or a
@@ -277,6 +324,7 @@ impl RecordedRun<'_> {
                 receiver: Some((shown.to, shown.fate)),
                 text: printable(&shown.label.text),
                 count: group.len(),
+                is_reaction: false,
             };
             let is_routine = !(is_accused || is_new || is_rare);
             ranked
@@ -316,7 +364,7 @@ impl RecordedRun<'_> {
                 continue;
             }
             seen.insert(key, (interval, group.len()));
-            let activity = Activity { node, receiver: None, text, count: 1 };
+            let activity = Activity { node, receiver: None, text, count: 1, is_reaction: false };
             let is_routine = earlier.is_some() && !involved.contains(&node);
             let candidate = Candidate { index, at: record.at, activity, is_routine };
             group.push((is_warning(level, line), candidate));
@@ -331,5 +379,28 @@ impl RecordedRun<'_> {
         }
         ranked.sort_by_key(|(rank, _)| *rank);
         ranked.into_iter().map(|(_, candidate)| candidate).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_warning_soon_after_a_fault_and_before_a_restart_is_a_reaction() {
+        let at = |ms| Moment { order: ms, time: Time::millis(ms) };
+        let event = |ms, kind| EventRecord { at: at(ms), cause: None, node: Some(NodeId(1)), kind };
+        let line = |ms, text: &str| {
+            event(
+                ms,
+                EventKind::Log { level: "INFO", target: String::new(), text: text.to_owned() },
+            )
+        };
+        let faults = [at(9)];
+        assert!(is_reaction(&[line(10, "WARN write failed")], &faults));
+        assert!(!is_reaction(&[line(10, "checkpoint done")], &faults));
+        assert!(!is_reaction(&[line(8, "WARN write failed")], &faults));
+        assert!(!is_reaction(&[line(5_000, "WARN write failed")], &faults));
+        assert!(!is_reaction(&[event(30, EventKind::Up(1)), line(31, "WARN no TLS")], &faults));
     }
 }

@@ -42,10 +42,10 @@ pub(super) fn add_evidence<N: Node>(
         let rows = comparison.examples(context, DIFFERENCES_MAX).into_iter().map(row);
         report.add_entry(entry("compared", &comparison.describe(context)).with_rows(rows));
     }
-    let rows = notable_activity(context, columns - ROW_MARGIN);
+    let rows = activity_rows(context, columns - ROW_MARGIN);
     if let Some(counts) = describe_record(context) {
         let text = if rows.is_empty() { counts } else { counts + ", among them:" };
-        let rows = rows.into_iter().map(|(time, text)| row((time, text, Priority::Routine)));
+        let rows = rows.into_iter().map(row);
         report.add_entry(entry("recorded", &text).with_rows(rows));
     }
     if report.entries.len() > earlier_entries {
@@ -70,21 +70,34 @@ fn exchange_lines(exchanges: Vec<QuotedExchange>) -> Vec<String> {
 }
 
 /// The messages that matter most, each in at most `width` columns. Also the log lines, unless a comparison has
-/// found better ones.
+/// found better ones. Warnings that follow a fault are included in either case.
 pub(crate) fn notable_activity<N: Node>(
     context: &FailureContext<'_, N>,
     width: usize,
 ) -> Vec<(Time, String)> {
+    activity_rows(context, width).into_iter().map(|(time, text, _)| (time, text)).collect()
+}
+
+/// Like [`notable_activity`], with the priority of each row.
+fn activity_rows<N: Node>(
+    context: &FailureContext<'_, N>,
+    width: usize,
+) -> Vec<(Time, String, Priority)> {
     let activity = ProgramActivity::find(context, &select_events(context).0);
     // A sequence diagram has the messages that belong to the failure.
     let activity = if Sequence::of(context).is_some() { activity.only_output() } else { activity };
     let name = |node| node_name(&context.counterexample.schedule, context.trace, node);
     let has_differences = context.comparison.as_ref().is_some_and(|it| !it.only_failing.is_empty());
+    let reactions = activity.reaction_count();
     let (activity, count) = match has_differences {
-        true => (activity.only_traffic(), ACTIVITY_MAX / 2),
+        true => (activity.only_traffic(), ACTIVITY_MAX / 2 + reactions),
         false => (activity, ACTIVITY_MAX),
     };
-    activity.notable(count).into_iter().map(|(time, it)| (time, it.describe(width, name))).collect()
+    let rows = activity.notable(count).into_iter().map(|(time, it)| {
+        let priority = if it.is_reaction { Priority::Decisive } else { Priority::Routine };
+        (time, it.describe(width, name), priority)
+    });
+    rows.collect()
 }
 
 /// The numbers of messages and log lines until the failure; `None` if there are none.

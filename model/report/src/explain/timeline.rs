@@ -12,9 +12,10 @@ use super::failure_context::FailureContext;
 use super::layout::{WIDTH, truncate, width, wrap};
 use super::select_events::select_events;
 use schism_core::node::Node;
+use schism_core::schedule::{Action, Step};
 use schism_history::history::Moment;
 use schism_history::id::NodeId;
-use schism_recording::trace::End;
+use schism_recording::trace::{End, EventKind};
 use schism_search::counterexample::DecisiveMoment;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -74,12 +75,36 @@ fn keep_named_rows<N: Node>(
     for row in rows.iter_mut().filter(|row| is_decisive(row) || keeps_steps && row.step.is_some()) {
         row.priority = RowPriority::Failure;
     }
+    if !keeps_steps {
+        let downs = context.records().filter(|record| matches!(record.kind, EventKind::Down(_)));
+        let downs = Vec::from_iter(downs.map(|record| record.at));
+        keep_fault_rows(&context.counterexample.schedule.steps, &downs, rows);
+    }
     if let Some(&DecisiveMoment { at, .. }) = decisive
         && !rows.iter().any(is_decisive)
         && let Some((Some(node), text)) = describe_change(context, at.order)
     {
         let row = TimelineRow::cell(at, RowPriority::Failure, TimelineColumn::Node(node), text);
         rows.insert(rows.partition_point(|row| row.at <= at), row);
+    }
+}
+
+/// Protects the rows of the faults that took effect, unless they are too many to be drawn. A crash can strike long
+/// after its step, so this also protects the rows at `downs`, the moments at which nodes went down.
+fn keep_fault_rows<Op>(steps: &[Step<Op>], downs: &[Moment], rows: &mut [TimelineRow]) {
+    const FAULTS_MAX: usize = 10;
+    let is_fault = |row: &TimelineRow| {
+        let step = row.step.and_then(|index| steps.get(index));
+        row.priority <= RowPriority::Essential
+            && step.is_some_and(|step| matches!(step.action, Action::Fault(_)))
+    };
+    if rows.iter().filter(|row| is_fault(row)).count() > FAULTS_MAX {
+        return;
+    }
+    for row in rows {
+        if is_fault(row) || (downs.len() <= FAULTS_MAX && downs.contains(&row.at)) {
+            row.priority = row.priority.min(RowPriority::Accused);
+        }
     }
 }
 

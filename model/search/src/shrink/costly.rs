@@ -351,7 +351,7 @@ pub(super) fn filter_in_place<Op: Clone>(
     schedule.filter_steps(keep)
 }
 
-fn delayed(when: When, by: Duration) -> When {
+pub(super) fn delayed(when: When, by: Duration) -> When {
     match when {
         When::At(time) => When::At(time + by),
         When::After(delay) => When::After(delay + by),

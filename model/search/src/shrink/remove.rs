@@ -2,6 +2,7 @@
 //! ones, then one by one. Later passes remove pairs, for steps that only make sense together, and
 //! all steps at once, for failures that depend only on the seed.
 
+use super::costly::delayed;
 use super::{Cursor, Offer, Part, PassContext};
 use schism_core::fault::{Fault, Nemesis, Target};
 use schism_core::schedule::{Action, Anchor, Schedule, When};
@@ -176,6 +177,39 @@ pub(crate) fn remove_steps_with_fixed_times<Op: Clone>(
     Offer::Try(with_observed_times(best, context).without_step(n))
 }
 
+/// Removes one step and keeps all others, whereas [`Schedule::without_step`] also removes the steps that wait for its
+/// response. Such a step takes over the time of the removed step if it came next, and else follows the step before it.
+#[must_use]
+pub fn remove_only_step<Op: Clone>(schedule: &Schedule<Op>, removed: usize) -> Schedule<Op> {
+    let mut smaller = schedule.clone();
+    for (index, step) in smaller.steps.iter_mut().enumerate() {
+        if let When::On(Anchor::Acked(awaited) | Anchor::Answered(awaited), delay) = step.when
+            && awaited == removed
+        {
+            let is_next = index == removed + 1;
+            step.when = if is_next {
+                delayed(schedule.steps[removed].when, delay)
+            } else {
+                When::After(delay)
+            };
+        }
+    }
+    smaller.without_step(removed)
+}
+
+/// Removes each request for whose response another step waits, and keeps that other step.
+pub(crate) fn remove_awaited_steps<Op: Clone>(
+    best: &Schedule<Op>,
+    _: &PassContext,
+    cursor: &mut Cursor,
+) -> Offer<Op> {
+    let Some(removed) = cursor.next_below(best.steps.len()) else { return Offer::Done };
+    let is_awaited = best.steps.iter().any(|step| {
+        matches!(step.when, When::On(Anchor::Acked(it) | Anchor::Answered(it), _) if it == removed)
+    });
+    if is_awaited { Offer::Try(remove_only_step(best, removed)) } else { Offer::Skip }
+}
+
 /// Removes each request, and lets the next step wait for as long as that has taken. A request to a node that does not
 /// answer often serves only to let a fault last. After the last step, `linger` does the waiting.
 pub(crate) fn replace_request_by_wait<Op: Clone>(
@@ -299,6 +333,21 @@ fn rename_all(fault: &mut Fault, removal: NodeRemoval) -> bool {
 mod tests {
     use super::*;
     use schism_history::spec::kv::Op;
+
+    #[test]
+    fn a_step_that_waits_for_a_removed_request_stays() {
+        let parse = |text: &str| {
+            format!("nodes 1 quiet; {text}").parse::<Schedule<Op>>().expect("it is valid")
+        };
+        let best = parse("@0ms c0 -> n1 put k3 1; @acked 1 c0 -> n1 put k3 2; @acked 2 crash n1");
+        let (context, mut cursor) = (PassContext::default(), Cursor::default());
+        for value in [2, 1] {
+            let Offer::Try(found) = remove_awaited_steps(&best, &context, &mut cursor) else {
+                panic!("no candidate with the value {value}")
+            };
+            assert_eq!(found, parse(&format!("@0ms c0 -> n1 put k3 {value}; @acked 1 crash n1")));
+        }
+    }
 
     #[test]
     fn a_request_that_only_passes_time_becomes_a_wait() {

@@ -123,6 +123,17 @@ fn steps_entry(lines: &[String]) -> Entry {
     entry
 }
 
+/// Whether the line of a step is a request or a load, such as `@5ms c0 -> n1 get k1`.
+pub(super) fn is_request(line: &str) -> bool {
+    let sender = line.split_once(" -> ").and_then(|(start, _)| start.rsplit(' ').next());
+    sender.and_then(|word| word.strip_prefix('c')).is_some_and(|id| id.parse::<u32>().is_ok())
+}
+
+/// Whether a text quotes a line that a program has printed.
+pub(super) fn has_log_line(text: &str) -> bool {
+    text.lines().any(|line| line.contains(" ┆ ") && !is_own_note(line))
+}
+
 /// Whether a line starts with a time such as `0.120 s`.
 fn is_event(line: &str) -> bool {
     line.split_once(" s  ").is_some_and(|(time, _)| time.trim().parse::<f64>().is_ok())

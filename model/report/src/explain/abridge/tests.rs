@@ -1,7 +1,6 @@
 //! Tests the cuts that only very long reports need.
 
 use super::*;
-use crate::explain::entries::Row;
 use crate::explain::failure_context::FailureContext;
 use crate::explain::failure_report::report_entries;
 use crate::explain::{NextCommands, sample_failures};
@@ -101,4 +100,26 @@ fn entries_and_their_text_are_abridged_alike() {
     let text = report.to_string();
     assert_eq!(Report::from_text(&text).to_string(), text);
     assert_eq!(report.abridge_within(&text, "here"), abridge_failure(&text, "here"));
+}
+
+#[test]
+fn a_long_schedule_loses_requests_before_faults() {
+    let puts = repeat(30, |index| format!("              @+5ms  c0 -> n1  put k1 {index}"));
+    let fault = "              @+5ms  hold n1 -> n2\n";
+    let report = format!("a: FAILED\n\n  steps     nodes 2\n{puts}{fault}{puts}");
+    let short = abridge_failure(&report, "here");
+    assert!(short.contains(fault), "{short}");
+    assert_eq!((short.matches('@').count(), short.matches('⋮').count()), (20, 2), "{short}");
+}
+
+#[test]
+fn a_warning_after_a_fault_stays_in_a_report_that_is_full() {
+    let row = |priority, text: &str| Row::new(priority, vec![format!("     0.009 s  n1 ┆ {text}")]);
+    let rows = [row(Priority::Decisive, "WARN write failed"), row(Priority::Routine, "done")];
+    let text = repeat(41, |_| "  Some text.".to_owned());
+    let mut report = Report::from_text(&format!("a: FAILED\n\n{text}"));
+    let heading = vec!["  recorded  2 log lines, among them:".to_owned()];
+    report.add_entry(Entry::new("recorded", heading).with_rows(rows));
+    let short = report.abridge("here");
+    assert!(short.contains("WARN write failed") && !short.contains("done"), "{short}");
 }

@@ -1,6 +1,8 @@
 //! Tests of the timeline in a failure report.
 
 use super::*;
+use schism_core::schedule::Schedule;
+use schism_history::spec::kv::Op;
 use schism_history::time::Time;
 
 #[test]
@@ -44,4 +46,23 @@ fn the_least_important_rows_are_dropped_first_and_important_ones_leave_a_gap() {
     assert!(drop_rows(&mut two, 2));
     assert_eq!(two[1].shape, RowShape::Gap);
     assert!(!drop_rows(&mut vec![fact(1, 1, RowPriority::Failure)], 1));
+}
+
+#[test]
+fn a_few_faults_outlast_the_requests_around_them() {
+    let kept_steps = |faults: usize| {
+        let puts = "; @+1ms c0 -> n1 put k1 1".repeat(15);
+        let text = format!("nodes 1{puts}{}{puts}", "; @+1ms crash n1".repeat(faults));
+        let steps = text.parse::<Schedule<Op>>().expect("it is valid").steps;
+        let row = |(step, ms): (usize, u64)| TimelineRow {
+            step: Some(step),
+            ..fact(ms, 1, RowPriority::Essential)
+        };
+        let mut rows = Vec::from_iter((0..steps.len()).zip(1..).map(row));
+        keep_fault_rows(&steps, &[], &mut rows);
+        drop_rows(&mut rows, steps.len());
+        Vec::from_iter(rows.iter().filter_map(|row| row.step))
+    };
+    assert_eq!(kept_steps(2), [15, 16]);
+    assert!(kept_steps(200).is_empty());
 }

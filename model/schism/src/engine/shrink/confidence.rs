@@ -13,7 +13,7 @@ use schism_recording::trace::Trace;
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::counterexample::{Confidence, Counterexample, FailureRate};
 use schism_search::neighbours::{NEIGHBOUR_SEED, has_new_seed, neighbour};
-use schism_search::shrink::{READABLE_STEPS_MAX, keeps_expectations};
+use schism_search::shrink::{READABLE_STEPS_MAX, keeps_expectations, remove_only_step};
 
 /// Removes each step alone, runs it twice, and tries
 /// its neighbours. Does less of this if the runs are very long.
@@ -42,7 +42,7 @@ fn assess_exactly(engine: &Engine, schedule: &Schedule<AnyOp>, failure: &Failure
     let mut runs = AssessmentRuns { engine, failure, reruns, work: 0 };
     let (mut needed_steps, mut steps_without_pass, mut tested_steps) = (0, 0, 0);
     while tested_steps < steps {
-        let without = schedule.without_step(tested_steps);
+        let without = remove_only_step(schedule, tested_steps);
         let has_passed = engine.has_passed(&without, failure);
         if !has_passed && runs.are_used_up() {
             break;

@@ -18,6 +18,7 @@ use schism_history::time::{Time, micros};
 use schism_history::verdict::Failure;
 use schism_recording::trace::{EventKind, Trace};
 use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::shrink::remove_only_step;
 use schism_simulator::BITS_AFTER_SET_UP;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -169,8 +170,10 @@ impl<'a, 'b> Generaliser<'a, 'b> {
     fn remove_needless_steps(&mut self) -> bool {
         let mut step = 0;
         while step < self.best.steps.len() && !self.budget.is_spent() {
-            let smaller = self.best.without_step(step);
-            if self.fails(&smaller) {
+            let mut candidates =
+                vec![self.best.without_step(step), remove_only_step(&self.best, step)];
+            candidates.dedup();
+            if let Some(smaller) = candidates.into_iter().find(|it| self.fails(it)) {
                 (self.best, step) = (smaller, 0);
             } else {
                 step += 1;
