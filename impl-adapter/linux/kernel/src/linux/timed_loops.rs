@@ -1,9 +1,10 @@
 //! Lets time pass in a loop that times itself. Such a loop reads the clock, computes, reads it again, and repeats this
 //! with more iterations until enough time has passed. The .NET runtime does so at each start.
 //!
-//! An estimate as in [`pace`](super::pace) would come too late, because the iterations grow so quickly. So if a thread
-//! reads the clock twice without another call, the instructions of its next *round* are counted, and it gets their
-//! time before the reading that ends the round. Counting is slow, so it stops as soon as the code is no tight loop.
+//! An estimate as in [`pace`](super::pace) would come too late, because the iterations grow so quickly. So the
+//! instructions of a *round*, which lies between two readings without another call, are counted, and the thread gets
+//! their time before the second reading. Counting is slow, so it stops as soon as the code is no tight loop, and a
+//! thread in which it often finds none must first read the clock several times in a row.
 //!
 //! No decision here may depend on the blocks of the stepper, which the breakpoints for coverage divide.
 
@@ -18,14 +19,13 @@ use libc::{SYS_clock_gettime, SYS_getrusage, SYS_gettimeofday, SYS_time};
 use schism_linux_trap::Trap;
 use std::collections::BTreeSet;
 
-/// Rounds are counted after this number of readings in a row. The number grows with the counts that find no loop.
-const READINGS_MIN: u32 = 2;
-const MISSES_PER_READING: u32 = 4;
+/// After each of this many counts that find no loop, a count needs one more reading in a row, up to a limit.
+const MISSES_PER_READING: u32 = 16;
 const READINGS_MIN_LIMIT: u32 = 24;
 /// After this number of readings in a row, only rounds that grow are counted.
 const READINGS_MAX: u32 = 64;
-/// For each reading in a row, a round may jump back to this number of addresses.
-const TARGETS_PER_READING: usize = 8;
+/// A tight loop jumps back to at most this number of addresses, including those on the way to it and from it.
+const TARGETS_MAX: usize = 10;
 /// A round is a loop if it jumps back this often for each of those addresses.
 const JUMPS_PER_TARGET: usize = 4;
 /// The limits of a count: the first one, and the last.
@@ -35,6 +35,7 @@ const STEPS_MAX: u32 = 1 << 24;
 const GROWTH_MAX: u32 = 12;
 /// After this number of growing rounds, a round that is too long to count is taken to grow like them.
 const GROWTHS_MIN: u32 = 3;
+const GROWING_STEPS_MAX: u32 = 1 << 22;
 const ROUND_TIME_MAX: Nanoseconds = 4 * SECOND;
 /// Growth has ended after this number of counts without a loop.
 const GAPS_MAX: u32 = 3;
@@ -68,7 +69,6 @@ struct Round {
     /// The number of jumps to a lower address, and their targets.
     jumps: usize,
     targets: BTreeSet<u64>,
-    targets_max: usize,
 }
 
 /// The latest rounds, if each was clearly longer than the one before it.
@@ -83,11 +83,11 @@ struct Growth {
 
 impl Round {
     fn is_counting(&self) -> bool {
-        self.steps < self.steps_max && self.targets.len() <= self.targets_max
+        self.steps < self.steps_max && self.targets.len() <= TARGETS_MAX
     }
 
     fn is_loop(&self) -> bool {
-        (1..=self.targets_max).contains(&self.targets.len())
+        (1..=TARGETS_MAX).contains(&self.targets.len())
             && self.jumps >= self.targets.len() * JUMPS_PER_TARGET
     }
 }
@@ -104,7 +104,7 @@ impl TimedLoop {
     /// Notes a reading with this stack pointer, which may begin a round.
     pub(super) fn note_reading(&mut self, place: u64, now: Nanoseconds) {
         self.readings = self.readings.saturating_add(1);
-        let needed = (READINGS_MIN + self.misses / MISSES_PER_READING).min(READINGS_MIN_LIMIT);
+        let needed = (1 + self.misses / MISSES_PER_READING).min(READINGS_MIN_LIMIT);
         let is_likely = self.readings >= needed || place == self.place;
         let has_credit = self.refilled_at.saturating_sub(now) < CREDIT * REFILL_TIME;
         let steps_max = match self.growth {
@@ -112,20 +112,16 @@ impl TimedLoop {
             None if is_likely && has_credit && self.readings <= READINGS_MAX => 0,
             None => return,
         };
-        self.round = Some(Round {
-            place,
-            steps: 0,
-            steps_max: steps_max.clamp(STEPS_MIN.into(), STEPS_MAX.into()) as u32,
-            jumps: 0,
-            targets: BTreeSet::new(),
-            targets_max: TARGETS_PER_READING * self.readings.max(2) as usize - TARGETS_PER_READING,
-        });
+        let is_evident = self.growth.is_some_and(|it| it.count >= GROWTHS_MIN);
+        let limit = if is_evident { GROWING_STEPS_MAX } else { STEPS_MAX };
+        let steps_max = steps_max.clamp(STEPS_MIN.into(), limit.into()) as u32;
+        self.round = Some(Round { place, steps: 0, steps_max, jumps: 0, targets: BTreeSet::new() });
     }
 
     /// Ends the round at a reading or at another call, and returns the time that it has taken.
     fn end_round(&mut self, is_reading: bool, now: Nanoseconds) -> Nanoseconds {
         if !is_reading {
-            (self.readings, self.growth) = (0, None);
+            self.readings = 0;
         }
         let Some(round) = self.round.take() else { return 0 };
         let cost = u64::from(round.steps + STEPS_PER_COUNT).min(CREDIT / 2);

@@ -89,11 +89,12 @@ static void work_in_many_ways(void) {
 }
 
 /* Triples a loop until it takes this time, and prints its iterations. Each has two instructions. */
-static void time_itself(double (*clock)(void), double seconds) {
+static void time_itself(double (*clock)(void), double seconds, int makes_calls) {
     long iterations = 1;
     double start;
     do {
         long left = iterations *= 3;
+        if (makes_calls) getppid();
         start = clock();
         __asm__ volatile("1: dec %0; jnz 1b" : "+r"(left));
     } while (clock() - start < seconds);
@@ -114,9 +115,10 @@ static void extrapolate(void) {
 }
 
 int main(int count, char **words) {
-    if (!strcmp(words[1], "timed-50us")) time_itself(now, 50e-6);
-    if (!strcmp(words[1], "timed-100ms")) time_itself(now, 0.1);
-    if (!strcmp(words[1], "timed-by-counter")) time_itself(counter, 50e-6);
+    if (!strcmp(words[1], "timed-50us")) time_itself(now, 50e-6, 0);
+    if (!strcmp(words[1], "timed-between-calls")) time_itself(now, 50e-6, 1);
+    if (!strcmp(words[1], "timed-100ms")) time_itself(now, 0.1, 0);
+    if (!strcmp(words[1], "timed-by-counter")) time_itself(counter, 50e-6, 0);
     if (!strcmp(words[1], "extrapolates")) extrapolate();
     if (!strcmp(words[1], "benchmark")) measure_speed(now);
     if (!strcmp(words[1], "cpu-benchmark")) measure_speed(cpu_time);

@@ -62,13 +62,17 @@ fn a_benchmark_with_long_rounds_takes_time_on_each_clock() {
 #[test]
 fn a_loop_that_times_itself_ends_when_its_instructions_have_taken_the_time() {
     // At three instructions in a nanosecond, 50 µs are 75,000 iterations.
-    for (part, power) in [("timed-50us", 11), ("timed-by-counter", 11), ("timed-100ms", 18)] {
+    for (part, power) in [
+        ("timed-50us", 11),
+        ("timed-between-calls", 11),
+        ("timed-by-counter", 11),
+        ("timed-100ms", 18),
+    ] {
         let [run] = simulate_part(part, Limits::default(), [1]);
         assert_eq!(run.lines, [3_u64.pow(power).to_string()], "{part}: {run:?}");
     }
-    // Its first round is not counted, so its second one is too long.
     let [run] = simulate_part("extrapolates", Limits::default(), [1]);
-    assert!(run.lines[0].parse::<u32>().unwrap() < 200_000, "{run:?}");
+    assert!((14_000..20_000).contains(&run.lines[0].parse::<u32>().unwrap()), "{run:?}");
 }
 
 #[test]
