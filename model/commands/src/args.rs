@@ -311,7 +311,7 @@ pub(crate) struct Check {
     #[arg(long, verbatim_doc_comment)]
     pub sabotage: bool,
     /// Report latencies, refused operations, time without
-    /// a leader and recovery times, in virtual time
+    /// a leader and recovery times
     #[arg(long, verbatim_doc_comment)]
     pub measure: bool,
     /// Report how many states and transitions of the Raft

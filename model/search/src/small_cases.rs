@@ -81,6 +81,8 @@ pub struct Survey<'a, Op> {
     /// The claim that cases check while a node is away.
     pub availability: Option<Availability>,
     pub has_sticky_clients: bool,
+    /// Whether a case may have more requests than `shape` says, because the user has not chosen that number.
+    pub may_add_requests: bool,
     /// `None` unless runs repeat and show their points. Faults then begin only at rest, and at acknowledgements.
     pub run: Option<Observe<'a, Op>>,
 }

@@ -30,10 +30,10 @@ const OCCURRENCES_MAX: u32 = 3;
 const POINTS_MAX: usize = 1_000;
 /// Number of writes of the longest base run, and of the requests that its cases need after those.
 const MANY_WRITES: u32 = 44;
-const LATER_REQUESTS: u32 = 6;
+pub(super) const LATER_REQUESTS: u32 = 6;
 /// The second checkpoint may replace the first, so it is another point.
 const UPKEEP_OCCURRENCES: u32 = 2;
-const UPKEEP_POINTS_MAX: usize = 12;
+const UPKEEP_POINTS_MAX: usize = 32;
 /// The least time in which a cluster of nodes without roles is taken to start.
 const START_TIME: Duration = Duration::from_millis(300);
 
@@ -408,12 +408,14 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
     fn many_writes(&self) -> Option<Base<Op>> {
         let is_on_disk = |it: &Point| matches!(it.seen.effect, PointEffect::Disk { .. });
         let Some(Work::Request(first)) = &self.first else { return None };
-        let count = self.cluster.shape.operations.end().checked_sub(LATER_REQUESTS)?;
+        let room = self.cluster.shape.operations.end().saturating_sub(LATER_REQUESTS);
+        let count = if self.survey.may_add_requests { MANY_WRITES } else { room };
         let (count, server) = (u64::from(count.min(MANY_WRITES)), self.cluster.main_server());
         let client = node_of(&server).filter(|_| self.cluster.focus.routing == Routing::OwnNode);
         let client = client.map_or(0, |node| node.0 - 1);
         let (mut steps, _) = self.prelude(self.first.as_ref());
-        for op in (2..=count).map_while(|unique| self.sampler.usual(unique)) {
+        // After a checkpoint, only that has the value of the first write.
+        for op in (2..=count).map_while(|unique| self.sampler.unrelated_to(first, unique)) {
             let when = When::On(Anchor::Answered(steps.len() - 1), Duration::ZERO);
             steps.push(step_of(when, &Work::Request(op), (client, server.clone())));
         }

@@ -1,6 +1,6 @@
 //! Writes the steps of a small case: its base run, its faults, and the requests that show their effects.
 
-use super::base_runs::{Base, step_of};
+use super::base_runs::{Base, LATER_REQUESTS, step_of};
 use super::cluster::{Cluster, node_of};
 use super::injections::{Injection, OVERTAKERS, READ_INTERVALS, THREAD_DELAY};
 use super::lengths::Span;
@@ -294,8 +294,12 @@ impl<'a, Op: Clone> Script<'a, Op> {
     /// Adds a request unless the case has enough, and returns whether it did. The next step does not wait for it.
     fn send(&mut self, work: Option<&Work<Op>>, client: u32, to: Target) -> bool {
         let shape = &self.cluster.shape;
-        let requests = self.steps.iter().filter(|it| matches!(it.action, Action::Request { .. }));
-        let Some(work) = work.filter(|_| requests.count() < *shape.operations.end() as usize)
+        let [requests, in_base] = [&self.steps, &self.base.steps].map(|steps| {
+            steps.iter().filter(|it| matches!(it.action, Action::Request { .. })).count() as u32
+        });
+        // Only a base with many writes may exceed the usual number.
+        let later = if in_base > 2 { LATER_REQUESTS } else { 0 };
+        let Some(work) = work.filter(|_| requests < (in_base + later).max(*shape.operations.end()))
         else {
             return false;
         };

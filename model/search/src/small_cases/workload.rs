@@ -115,6 +115,12 @@ impl<'a, Op: Clone + PartialEq + Display> Sampler<'a, Op> {
             .min_by_key(|op| ((self.source.operations.is_read)(op), !self.is_usual(op)))
     }
 
+    /// Like [`Sampler::usual`], but for other data than that of `earlier` if possible.
+    pub(super) fn unrelated_to(&self, earlier: &Op, unique: u64) -> Option<Op> {
+        let samples = self.samples(unique).into_iter();
+        samples.min_by_key(|op| (!self.is_usual(op), self.overlap(op, earlier)))
+    }
+
     /// Operations of one kind, beginning with those that concern the data of `earlier`.
     pub(super) fn of_kind(&self, kind: &str, earlier: &Op, unique: u64) -> Vec<Op> {
         let mut all = self.samples(unique);

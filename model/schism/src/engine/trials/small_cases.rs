@@ -94,6 +94,7 @@ fn enumerate(engine: &Engine) -> Enumeration<AnyOp> {
             parts: engine.runner().watcher().map(|it| it.traits().parts).unwrap_or_default(),
             availability: subject.availability.clone().filter(|_| checks_availability(subject)),
             has_sticky_clients: subject.has_sticky_clients,
+            may_add_requests: subject.usual_sizes.operations.as_ref() == Some(&shape.operations),
             run: shows_points(engine).then_some(&observe as Observe<'_, AnyOp>),
         };
         if survey.run.is_some() {
