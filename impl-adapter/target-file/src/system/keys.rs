@@ -243,7 +243,7 @@ keys! { SYSTEM_KEYS, SystemKeys {
     /// The timing parameters of a [gossip protocol](facts.md#membership), from which Schism derives deadlines for
     /// failure detection.
     membership: Option<MembershipKeys> = Record(&MEMBERSHIP_KEYS), System;
-    /// The [rules about trace events](facts.md#turn-a-clause-off) that Schism should not check, such as `["a vote
+    /// The [rules about facts](facts.md#turn-a-clause-off) that Schism should not check, such as `["a vote
     /// never changes"]`.
     skip_clauses: Option<Vec<String>> = Lines, System;
     /// How long a client waits for a response: 500 ms by default.
@@ -354,7 +354,7 @@ keys! { ROLE_KEYS, RoleKeys {
     term: Option<String> = Command, Group, Upgradable;
     /// A command that prints a node's view of the [cluster membership](#terms-and-members), one member per line.
     list_members: Option<String> = Command, Group;
-    /// Regular expressions that extract [trace events](facts.md) from a node's output. Write `facts = true` to always
+    /// Regular expressions that extract [facts](facts.md) from a node's output. Write `facts = true` to always
     /// keep the patterns of the file that you extend.
     facts: BTreeMap<String, Vec<String>> = Entries(Patterns.into()), Group,
         ResetBy("start"), ResetBy("leads"), ResetBy("term"), Upgradable;

@@ -270,7 +270,7 @@ fn a_volume_with_unknown_permissions_does_not_enforce_them() {
         ("/services/a", "group_add", "data:/volume:noperm"),
     ] {
         let keys = translate_with(pointer, key, json!(true)).keys;
-        assert_eq!(keys["roles"]["a"]["volumes"][1].as_str(), Some(expected));
+        assert_eq!(keys["roles"][role_name("a")]["volumes"][1].as_str(), Some(expected));
     }
 }
 
