@@ -226,6 +226,8 @@ struct Kernel {
     sampling: instance::samples::Sampling,
     /// See [`pace`].
     counted_streaks: u32,
+    /// The stack pointers of the readings of a clock after which [`timed_loops`] found ordinary code.
+    ordinary_places: std::collections::BTreeSet<u64>,
     /// Number of calls in this event.
     calls: u32,
     /// Whether this event has [`Input::DeferThreads`].
@@ -267,6 +269,7 @@ impl Kernel {
             code_writer: shortcuts::CodeWriter::default(),
             sampling: instance::samples::Sampling::default(),
             counted_streaks: 0,
+            ordinary_places: std::collections::BTreeSet::new(),
             calls: 0,
             defers_threads: false,
             busy: busy_loops::BusyEvents::default(),

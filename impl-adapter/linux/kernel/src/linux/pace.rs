@@ -175,7 +175,7 @@ impl Kernel {
         }
         let has_time = pace.count.is_some() || pace.streak.interval.is_some() || pace.interval > 0;
         if !has_time && self.boot.has(KernelBehaviour::SelfTimedLoops) {
-            thread.timed_loop.note_reading(place, self.clocks.now);
+            self.begin_round();
         }
     }
 

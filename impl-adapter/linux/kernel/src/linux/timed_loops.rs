@@ -3,8 +3,8 @@
 //!
 //! An estimate as in [`pace`](super::pace) would come too late, because the iterations grow so quickly. So the
 //! instructions of a *round*, which lies between two readings without another call, are counted, and the thread gets
-//! their time before the second reading. Counting is slow, so it stops as soon as the code is no tight loop, and a
-//! thread in which it often finds none must first read the clock several times in a row.
+//! their time before the second reading. Counting is slow, and ordinary programs read the clock often. So a count
+//! stops as soon as the code is no tight loop, and both the thread and the machine then start fewer of them.
 //!
 //! No decision here may depend on the blocks of the stepper, which the breakpoints for coverage divide.
 
@@ -19,9 +19,13 @@ use libc::{SYS_clock_gettime, SYS_getrusage, SYS_gettimeofday, SYS_time};
 use schism_linux_trap::Trap;
 use std::collections::BTreeSet;
 
-/// After each of this many counts that find no loop, a count needs one more reading in a row, up to a limit.
-const MISSES_PER_READING: u32 = 16;
+/// A main thread counts from its first reading, until this number of counts has found no loop.
+const FIRST_MISSES: u32 = 16;
+/// Otherwise a count needs two readings in a row, and one more for each of this many misses, up to a limit.
+const MISSES_PER_READING: u32 = 4;
 const READINGS_MIN_LIMIT: u32 = 24;
+/// A machine remembers this number of places that have led to ordinary code. A count there needs the limit.
+const ORDINARY_PLACES_MAX: usize = 4_096;
 /// After this number of readings in a row, only rounds that grow are counted.
 const READINGS_MAX: u32 = 64;
 /// A tight loop jumps back to at most this number of addresses, including those on the way to it and from it.
@@ -101,11 +105,21 @@ impl TimedLoop {
         self.round.as_ref().is_some_and(Round::is_counting)
     }
 
+    /// The number of readings in a row after which a round is counted.
+    fn readings_min(&self, is_main_thread: bool, is_ordinary_place: bool) -> u32 {
+        if is_ordinary_place {
+            READINGS_MIN_LIMIT
+        } else if is_main_thread && self.misses < FIRST_MISSES {
+            1
+        } else {
+            (2 + self.misses / MISSES_PER_READING).min(READINGS_MIN_LIMIT)
+        }
+    }
+
     /// Notes a reading with this stack pointer, which may begin a round.
-    pub(super) fn note_reading(&mut self, place: u64, now: Nanoseconds) {
+    fn note_reading(&mut self, place: u64, readings_min: u32, now: Nanoseconds) {
         self.readings = self.readings.saturating_add(1);
-        let needed = (1 + self.misses / MISSES_PER_READING).min(READINGS_MIN_LIMIT);
-        let is_likely = self.readings >= needed || place == self.place;
+        let is_likely = self.readings >= readings_min || place == self.place;
         let has_credit = self.refilled_at.saturating_sub(now) < CREDIT * REFILL_TIME;
         let steps_max = match self.growth {
             Some(growth) => growth.steps[1] * u64::from(GROWTH_MAX),
@@ -154,6 +168,15 @@ impl TimedLoop {
 }
 
 impl Kernel {
+    /// Notes that the current thread has read a clock, and may begin to count its round.
+    pub(super) fn begin_round(&mut self) {
+        let thread = self.threads.current();
+        let (place, state) = (thread.context.registers.rsp, &mut thread.timed_loop);
+        let is_ordinary = self.ordinary_places.contains(&place);
+        let readings_min = state.readings_min(thread.id == thread.process, is_ordinary);
+        state.note_reading(place, readings_min, self.clocks.now);
+    }
+
     /// Like [`Kernel::run_code`] without steps, but it also returns at the end of the count, and before a `reserved`
     /// address.
     pub(super) fn count_round(&mut self, reserved: &[u64]) -> Trap {
@@ -195,7 +218,13 @@ impl Kernel {
 
     /// Ends the round of the current thread, and returns the time for which the thread now sleeps.
     pub(super) fn end_round(&mut self, is_reading: bool) -> Nanoseconds {
-        let time = self.threads.current().timed_loop.end_round(is_reading, self.clocks.now);
+        let state = &mut self.threads.current().timed_loop;
+        let is_ordinary = |it: &&Round| !is_reading || it.targets.len() > TARGETS_MAX;
+        if self.ordinary_places.len() < ORDINARY_PLACES_MAX {
+            self.ordinary_places
+                .extend(state.round.as_ref().filter(is_ordinary).map(|it| it.place));
+        }
+        let time = state.end_round(is_reading, self.clocks.now);
         if time == 0 {
             return 0;
         }

@@ -90,7 +90,7 @@ static void work_in_many_ways(void) {
 
 /* Triples a loop until it takes this time, and prints its iterations. Each has two instructions. */
 static void time_itself(double (*clock)(void), double seconds, int makes_calls) {
-    long iterations = 1;
+    long iterations = makes_calls ? 729 : 1;
     double start;
     do {
         long left = iterations *= 3;

@@ -54,8 +54,8 @@ fn a_loop_that_watches_the_clock_makes_as_many_rounds_as_its_instructions_allow(
 fn a_benchmark_with_long_rounds_takes_time_on_each_clock() {
     for part in ["benchmark", "cpu-benchmark", "counter-benchmark"] {
         let [run] = simulate_part(part, Limits::default(), [1]);
-        // 50 rounds fit, and those before the end of the first count take no time.
-        assert!((60..72).contains(&run.lines[0].parse::<u32>().unwrap()), "{part}: {run:?}");
+        // 50 rounds fit, and a few take no time while the kind of count changes.
+        assert!((50..60).contains(&run.lines[0].parse::<u32>().unwrap()), "{part}: {run:?}");
     }
 }
 
