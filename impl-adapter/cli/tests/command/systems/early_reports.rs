@@ -14,7 +14,7 @@ fn shrinking_gives_the_same_result_on_any_number_of_threads() {
     let [one, three] = [1, 3].map(|jobs| {
         let words = format!("check my.toml --no-save --seed 1 --cases 12 --jobs {jobs}");
         let (report, result) = run(&mut schism(&folder, &words));
-        assert!(report.contains("the failure vanishes"), "{report}");
+        assert!(report.contains("no step can be removed"), "{report}");
         ["schedule", "shrink_runs"].map(|key| result["counterexample"][key].clone())
     });
     assert!(one == three && one[1].as_u64() > Some(3), "{one:?} {three:?}");
