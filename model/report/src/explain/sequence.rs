@@ -362,9 +362,11 @@ impl Builder<'_> {
         };
         let ends = [call.server, call.client]
             .map(|it| self.describe_end(events, it, call.request.sent, second.time));
+        // Other test commands may have sent the same request, and are not counted.
+        let sender =
+            if call.test.is_some() { "A test".to_owned() } else { (self.name)(call.client) };
         format!(
-            "{} sent {} {}, and {} got it {}. {outcome}.{}",
-            (self.name)(call.client),
+            "{sender} sent {} {}, and {} got it {}. {outcome}.{}",
             self.quote(call),
             format_count(attempts.len() as u64, "time"),
             Vec::from_iter(servers).join(" and "),
