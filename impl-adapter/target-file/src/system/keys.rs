@@ -347,8 +347,8 @@ keys! { ROLE_KEYS, RoleKeys {
     group: Option<String> = Text, Role;
     /// A template for one node's entry in the [member list](#placeholders), such as `{id}={host}:{public_port}`.
     member: Option<String> = Command, Group;
-    /// A command or a probe that succeeds only on a leader. If your program reports leadership in [trace
-    /// events](facts.md), write `leads = "facts"`.
+    /// A command or a probe that succeeds only on a leader. If your program reports leadership in
+    /// [facts](facts.md), write `leads = "facts"`.
     leads: Option<String> = Command, Group, Upgradable;
     /// A command that prints a leader's current [term](#terms-and-members).
     term: Option<String> = Command, Group, Upgradable;
