@@ -106,8 +106,14 @@ jobs:
       - name: Report
         run: |
           mkdir -p nightly
+          code=0
           schism report runs --html report.html --junit report.xml --corpus nightly/corpus \
-            --compare nightly/report.json --json nightly/report.json
+            --compare nightly/report.json --json report.json || code=$?
+          # The next night is compared with the last report in which no shard is missing.
+          if [ -s report.json ] && ! tr -d ' \n' <report.json | grep -q '"missing":\[[0-9]'; then
+            cp report.json nightly
+          fi
+          exit "$code"
       - uses: actions/cache/save@v4
         if: ${{ !cancelled() }}
         with:

@@ -195,6 +195,10 @@ fn the_commands_of_the_workflow_join_three_shards() {
     expect(&folder, &report, 1, "total: FAILED, 1 failure in 3 runs, 0 new\n");
     assert_eq!(read(&folder, "report.html").matches("<h1>stale read").count(), 1);
     assert!(read(&folder, "report.xml").contains(r#"tests="1" failures="1""#));
+
+    let complete = read(&folder, "nightly/report.json");
+    expect(&folder, &format!("rm -r runs/runs-2\n{report}"), 1, "1 failure in 2 runs");
+    assert_eq!(read(&folder, "nightly/report.json"), complete);
 }
 
 /// Makes a repository with the release `v1` and a later commit, and a `cargo` that installs its arguments.
