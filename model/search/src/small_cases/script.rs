@@ -117,6 +117,9 @@ impl<'a, Op: Clone> Script<'a, Op> {
             if first.is_quiet && !first.is_down() && self.read_at_returned_node(first) {
                 return self.add_second(first, second, false);
             }
+        } else if !is_quiet && second.is_down() && self.cuts_off_lasting_leader(first) {
+            // It may stop waiting for its followers, and acknowledge or show writes that it is about to lose.
+            self.conflict(first);
         }
         // A write that a brief fault has only delayed gets its answer first.
         let awaits_write = overlaps && (first.span == Span::Brief || self.cluster.is_real_time);
@@ -271,6 +274,15 @@ impl<'a, Op: Clone> Script<'a, Op> {
             .collect();
         all.truncate(WRITERS_MAX);
         if all.is_empty() { vec![self.base.server.clone()] } else { all }
+    }
+
+    /// Whether a fault cuts the links of a leader that keeps its role until it goes down.
+    fn cuts_off_lasting_leader(&self, fault: &Injection) -> bool {
+        let focus = self.cluster.focus;
+        fault.kind() == Some(FaultKind::Partitions)
+            && focus.main_role.is_some()
+            && !focus.holds_elections
+            && self.cluster.representatives.first() == Some(&fault.victim)
     }
 
     /// Whether no node is left that could take a request.
