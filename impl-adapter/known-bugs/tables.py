@@ -99,7 +99,7 @@ def etcd(schism: str, folder: Path) -> None:
 
 
 def mutants(schism: str, folder: Path) -> None:
-    subprocess.run([schism, "calibrate", "--seeds=6", "--healthy=1000", "--seconds=60"], cwd=folder, check=True)
+    subprocess.run([schism, "calibrate", "--seeds=3", "--healthy=1000", "--seconds=60"], cwd=folder, check=True)
 
 
 PARTS: dict[str, Callable[[str, Path], None]] = {

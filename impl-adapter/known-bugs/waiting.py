@@ -48,6 +48,10 @@ class Run:
         """The cases per CPU minute of the whole command, relative to those without shrinking."""
         return 100 * self.cpu_seconds_of_search / self.cpu_seconds
 
+    @property
+    def cases_per_cpu_minute(self) -> float:
+        return 60 * self.cases / self.cpu_seconds
+
 
 @dataclass(frozen=True)
 class Row:
@@ -120,6 +124,10 @@ def until_report(target: str) -> list[str]:
     return ["check", target, "--jobs=2", "--cases=100000"]
 
 
+def fixed_search(target: str, cases: int) -> list[str]:
+    return ["check", target, "--jobs=1", f"--cases={cases}", "--time=virtual", "--shrink-seconds=1"]
+
+
 def keep_going(directory: Path) -> list[str]:
     """About two CPU minutes, with the default budget for shrinking."""
     return ["check", raft_server(FIVE_BUGS, directory), "--keep-going", "--jobs=1", "--cases=350"]
@@ -147,6 +155,13 @@ ROWS: dict[str, Row] = {
     "zookeeper": Row(lambda _: until_report("zookeeper"), "real_seconds"),
     "install-cuts-log-first": Row(lambda it: until_report(raft_server("install-cuts-log-first", it)), "real_seconds"),
     "shop": Row(lambda it: until_report(shop(it)), "real_seconds"),
+    "rate-raft-server": Row(lambda it: fixed_search(raft_server("", it), 200), "cases_per_cpu_minute"),
+    "rate-raft-server-long": Row(lambda it: fixed_search(raft_server("", it), 1000), "cases_per_cpu_minute"),
+    "rate-redis-wait": Row(lambda _: fixed_search("redis-wait", 40), "cases_per_cpu_minute"),
+    "rate-etcd": Row(lambda _: fixed_search("etcd", 40), "cases_per_cpu_minute"),
+    "rate-zookeeper": Row(lambda _: fixed_search("zookeeper", 12), "cases_per_cpu_minute"),
+    "rate-mongodb": Row(lambda _: fixed_search("mongodb", 12), "cases_per_cpu_minute"),
+    "rate-postgres-sync": Row(lambda _: fixed_search("postgres-sync", 12), "cases_per_cpu_minute"),
     "opensearch": Row(opensearch, "cpu_seconds_of_search"),
     "keep-going": Row(keep_going, "percent_for_cases"),
     "saved-raft-server": Row(lambda it: saved_schedules("raft-server", raft_server("", it), it), "cpu_seconds"),
