@@ -117,8 +117,8 @@ impl<'a, Op: Clone> Script<'a, Op> {
             if first.is_quiet && !first.is_down() && self.read_at_returned_node(first) {
                 return self.add_second(first, second, false);
             }
-        } else if !is_quiet && second.is_down() && self.cuts_off_lasting_leader(first) {
-            // It may stop waiting for its followers, and acknowledge or show writes that it is about to lose.
+        } else if !is_quiet && second.is_down() && self.cuts_off_appointed_leader(first) {
+            // The leader may stop waiting for its followers, and acknowledge or show writes that it is about to lose.
             self.conflict(first);
         }
         // A write that a brief fault has only delayed gets its answer first.
@@ -276,8 +276,8 @@ impl<'a, Op: Clone> Script<'a, Op> {
         if all.is_empty() { vec![self.base.server.clone()] } else { all }
     }
 
-    /// Whether a fault cuts the links of a leader that keeps its role until it goes down.
-    fn cuts_off_lasting_leader(&self, fault: &Injection) -> bool {
+    /// Whether a fault cuts the links of a leader that is not elected, and so keeps its role until it goes down.
+    fn cuts_off_appointed_leader(&self, fault: &Injection) -> bool {
         let focus = self.cluster.focus;
         fault.kind() == Some(FaultKind::Partitions)
             && focus.main_role.is_some()
