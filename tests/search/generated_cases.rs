@@ -260,19 +260,24 @@ impl Runner<External<PutGet>> for Collector {
     }
 }
 
+/// The first cases of a search in real time, without the run that has no steps.
+fn first_cases(holds_elections: bool, claim: &str, count: u64) -> Vec<Schedule<Op>> {
+    let schedules = Arc::default();
+    let style = CaseStyle::Focused(Focus { holds_elections, ..FOCUS });
+    let check = check_on(Collector(style, Arc::clone(&schedules))).operations(4..=24);
+    let check = check.faults(1..=2).survives(claim.parse().expect("it is a claim"));
+    check.find_false_alarms(1, count, 1, &mut |_| {}).expect("it can be checked");
+    schedules.lock().expect("it is free")[1..].to_vec()
+}
+
 #[test]
 fn a_search_in_real_time_begins_with_the_small_cases_that_its_claim_allows() {
-    let first_faults = |holds_elections, claim: &str, count| {
-        let schedules = Arc::default();
-        let style = CaseStyle::Focused(Focus { holds_elections, ..FOCUS });
-        let check = check_on(Collector(style, Arc::clone(&schedules))).operations(4..=24);
-        let check = check.faults(1..=2).survives(claim.parse().expect("it is a claim"));
-        check.find_false_alarms(1, count, 1, &mut |_| {}).expect("it can be checked");
+    let first_faults = |holds_elections, claim, count| {
         let text = |case: &Schedule<Op>| {
             let begun = faults(case).filter(|fault| fault.kind().is_some());
             begun.map(ToString::to_string).collect::<Vec<_>>().join("; ")
         };
-        schedules.lock().expect("it is free")[1..].iter().map(text).collect::<Vec<String>>()
+        first_cases(holds_elections, claim, count).iter().map(text).collect::<Vec<String>>()
     };
     let slow = "disk chief is slow by 600ms for 1200ms; isolate chief; power-loss chief";
     assert_eq!(
@@ -286,4 +291,18 @@ fn a_search_in_real_time_begins_with_the_small_cases_that_its_claim_allows() {
         first_faults(false, "crashes partitions", 2),
         ["isolate chief", "isolate chief; crash chief"]
     );
+}
+
+#[test]
+fn a_cut_off_leader_that_nobody_replaces_gets_reads_before_it_crashes() {
+    let is_read_before_crash = |holds_elections| {
+        let pair = first_cases(holds_elections, "crashes partitions", 2).remove(1);
+        let is_crash = |it: &Action<Op>| matches!(it, Action::Fault(Fault::Crash { .. }));
+        let actions = pair.steps.iter().map(|step| &step.action);
+        assert!(actions.clone().any(is_crash), "{pair}");
+        let cut_off = actions.skip_while(|it| !matches!(it, Action::Fault(_)));
+        let mut until_crash = cut_off.take_while(|it| !is_crash(it));
+        until_crash.any(|it| matches!(it, Action::Request { op: Get(_), .. }))
+    };
+    assert_eq!([false, true].map(is_read_before_crash), [true, false]);
 }
