@@ -60,8 +60,6 @@ fn the_page_on_target_files_has_all_keys_placeholders_and_workloads() {
     ));
     let spans = code_spans(&(text(PAGE) + &text(CONTAINERS)));
     assert_within(&keys, &spans);
-    assert_within(&listed(PAGE, "key"), &keys);
-    assert_within(&listed(CONTAINERS, "key"), &keys);
     assert_within(&offered(&error_of_target_file("ready = 'x {zzzzzz}'"), "known are "), &spans);
     let error = error_of_target_file("workload = 'zzzzzz'").replace(", found", ";");
     assert_eq!(offered(&error, "expected one of "), listed(PAGE, "`workload`"));

@@ -24,6 +24,8 @@ fn the_schema_describes_each_key_of_the_reader() {
         expected.split('`').skip(1).step_by(2).collect()
     );
     assert_eq!(keys["actions"]["description"], "The actions of an operator.");
+    let probe = keys["probe"]["description"].as_str().expect("it is text");
+    assert!(probe.ends_with("Setting `operations` discards any inherited value of this key."));
 }
 
 /// Prints each file that breaks the schema, which is the first argument.

@@ -1,5 +1,5 @@
 //! The table of the keys of target files. Each row gives the description, the type, the scope and the inheritance of
-//! one key. The reader, the JSON Schema and the tables of the manual come from these rows.
+//! one key. The reader, the JSON Schema and the lists of keys in the manual come from these rows.
 
 use super::search_order::FirstFolders;
 use super::{SIMULATED_NODES_MAX, workload_names};

@@ -24,12 +24,23 @@ fn of_key(key: &Key) -> Value {
     if key.rules.iter().any(|rule| matches!(rule, Rule::Spelling(true, _))) {
         forms.push(json!({ "const": true }));
     }
-    let mut schema =
-        json!({ "anyOf": forms, "description": LINK.replace_all(key.description, "$1") });
+    let mut schema = json!({ "anyOf": forms, "description": describe(key) });
     if let Some(default) = key.default() {
         schema["default"] = default.into();
     }
     schema
+}
+
+fn describe(key: &Key) -> String {
+    let text = LINK.replace_all(key.description, "$1");
+    let resets = key.rules.iter().filter_map(|rule| match rule {
+        Rule::ResetBy(other) => Some(*other),
+        _ => None,
+    });
+    match Vec::from_iter(resets).join("` or `").as_str() {
+        "" => text.into_owned(),
+        others => format!("{text} Setting `{others}` discards any inherited value of this key."),
+    }
 }
 
 fn of_table<'a>(keys: impl Iterator<Item = &'a Key>, schema_of: fn(&Key) -> Value) -> Value {

@@ -1,5 +1,5 @@
-//! Compares the reader with stored files: the tables of the manual, and the resolved target files of all releases.
-//! `UPDATE=1` rewrites the tables, and adds the files of a new release.
+//! Compares the reader with stored files: the lists of keys in the manual, and the resolved target files of all releases.
+//! `UPDATE=1` rewrites the lists, and adds the files of a new release.
 
 use crate::system::keys::{ACTION_KEYS, CONTAINER_KEYS, Key, ROLE_KEYS, Rule, SYSTEM_KEYS, Scope};
 use crate::system::{Lookup, absolute_folder};
@@ -27,39 +27,32 @@ fn assert_stored(path: &Path, text: &str) {
     assert!(stored == text, "{} differs at {first:?}; UPDATE=1 rewrites it", path.display());
 }
 
-fn row_of(key: &Key) -> String {
-    let mut text = key.description.to_owned();
-    text.extend(key.default().map(|default| format!(" The default is `{default}`.")));
-    let resets = key.rules.iter().filter_map(|rule| match rule {
-        Rule::ResetBy(other) => Some(*other),
-        _ => None,
-    });
-    let resets = Vec::from_iter(resets).join("` or `");
-    if !resets.is_empty() {
-        text += &format!(" Setting `{resets}` discards any inherited value of this key.");
-    }
+/// The name of a key, with the first link of its description.
+fn entry_of(key: &Key) -> String {
+    let link = key.description.split_once("](").and_then(|(_, rest)| rest.split_once(')'));
+    let name = format!("`{}`", key.name);
     let mark = if key.rules.contains(&Rule::Upgradable) { " ↑" } else { "" };
-    format!("| `{}`{mark} | {text} |\n", key.name)
+    link.map_or_else(|| name.clone(), |(address, _)| format!("[{name}]({address})")) + mark
 }
 
 #[test]
-fn the_manual_has_the_table_of_keys() {
+fn the_manual_lists_all_keys() {
     let of_scope = |scope| ROLE_KEYS.iter().filter(|key| key.scope == scope).collect();
-    let tables: [(&str, &str, Vec<&Key>); 5] = [
+    let lists: [(&str, &str, Vec<&Key>); 5] = [
         ("target-files", "# Keys of the system", SYSTEM_KEYS.iter().collect()),
         ("target-files", "# Keys of a role", of_scope(Scope::Role)),
         ("target-files", "# Keys of a replication group", of_scope(Scope::Group)),
         ("target-files", "# Actions", ACTION_KEYS.iter().collect()),
         ("containers", "# Keys", CONTAINER_KEYS.iter().collect()),
     ];
-    for (page, heading, keys) in tables {
-        const RULE: &str = "|---|---|\n";
+    for (page, heading, keys) in lists {
+        const LABEL: &str = "\nKeys: ";
         let path = in_repository(&format!("docs/reference/{page}.md"));
         let mut text = fs::read_to_string(&path).expect("it is text");
         let section = text.find(heading).expect(heading);
-        let start = section + text[section..].find(RULE).expect(heading) + RULE.len();
-        let end = start + text[start - 1..].find("\n\n").expect(heading);
-        text.replace_range(start..end, &keys.into_iter().map(row_of).collect::<String>());
+        let start = section + text[section..].find(LABEL).expect(heading) + LABEL.len();
+        let end = start + text[start..].find(".\n").expect(heading);
+        text.replace_range(start..end, &Vec::from_iter(keys.into_iter().map(entry_of)).join(", "));
         assert_stored(&path, &text);
     }
 }
