@@ -11,6 +11,7 @@ use schism::saved_failure::is_target_file;
 use std::cmp::Reverse;
 
 mod former_topics;
+mod key_page;
 mod markdown;
 
 /// The table of contents, in the format of mdBook.
@@ -34,15 +35,20 @@ struct Docs {
 }
 
 impl Cli {
-    /// Adds the command `docs`. Each file has its path below the manual's directory, and its text.
+    /// Adds the command `docs`. Each file has its path below the manual's directory, and its text. If the
+    /// schema of target files is already set, the manual also gets a page with their keys.
     #[doc(hidden)]
     pub fn manual(mut self, files: &'static [(&'static str, &'static str)]) -> Cli {
         self.has_manual = true;
+        let schema = self.target_file_schema;
         self.command("docs", "Print or search the manual", move |words, streams| {
             let mut console = Console::new(streams, Default::default());
             let result = match Docs::try_parse_from(words) {
                 Ok(args) => {
-                    let text = Manual { files }.look_up(&args);
+                    let keys = schema.map(|schema| key_page::from_schema(&schema()));
+                    let mut files = files.to_vec();
+                    files.extend(keys.as_deref().map(|page| (key_page::PATH, page)));
+                    let text = Manual { files: &files }.look_up(&args);
                     text.and_then(|text| console.print(&text)).map(|()| Exit::Passed)
                 }
                 Err(error) => crate::args::Usage(error).print(&mut console),
@@ -121,11 +127,11 @@ fn resolve(page: &str, link: &str) -> String {
     parts.join("/")
 }
 
-struct Manual {
-    files: &'static [(&'static str, &'static str)],
+struct Manual<'m> {
+    files: &'m [(&'m str, &'m str)],
 }
 
-impl Manual {
+impl<'m> Manual<'m> {
     fn look_up(&self, args: &Docs) -> Result<String, CliError> {
         let query = args.topic.join(" ").to_lowercase();
         let words: Vec<&str> = query.split_whitespace().collect();
@@ -159,7 +165,7 @@ impl Manual {
         (page, if has_anchor { anchor } else { section })
     }
 
-    fn pages(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
+    fn pages(&self) -> impl Iterator<Item = (&'m str, &'m str)> {
         self.files.iter().copied().filter(|(path, _)| path.ends_with(".md") && *path != CONTENTS)
     }
 

@@ -18,6 +18,11 @@ fn pages_sections_and_examples_are_printed() {
     // It has a subsection, and a line of code that looks like a heading.
     let section = expect(&folder, "schism docs command-line#check", 0, "\n# known-failure");
     assert!(section.starts_with("## check\n") && !section.contains("\n## "), "{section}");
+    let keys = expect(&folder, "schism docs keys", 0, "(schism docs target-files#keys)");
+    assert!(
+        keys.contains("`sticky`). With `leader`") && keys.contains("default is `any`."),
+        "{keys}"
+    );
     let example = expect(&folder, "schism docs howto/udpstore/store.py", 0, "");
     assert_eq!(example, include_str!("../../../../docs/howto/udpstore/store.py"));
     expect(&folder, "schism docs command-line#nothing", 2, "\n  command-line#exit-codes\n");
