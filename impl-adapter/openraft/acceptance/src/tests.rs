@@ -104,14 +104,8 @@ fn soak_a_snapshot_without_the_membership_is_found() {
 #[test]
 fn a_log_that_is_never_synced_fails_as_the_page_shows() {
     let report = assert_found(Variant::NeverSynced).report;
-    // The page shows an assertion of openraft that release builds lack.
-    if !cfg!(debug_assertions) {
-        assert!(report.contains("n1 was in term 101 at 0.000 s, restarted"), "{report}");
-        return;
-    }
     let shown = PAGE.split("```text\n").nth(1).and_then(|rest| rest.split("```").next());
-    let headline = report.split("\n\n").next();
-    assert_eq!(shown.map(str::trim_end), headline);
+    assert!(shown.is_some_and(|start| report.starts_with(start)), "{report}");
 }
 
 #[test]
