@@ -9,7 +9,7 @@ use crate::generate::Routing;
 use crate::generate::episodes::set_duration;
 use crate::generate::simple_faults::allows_down;
 use crate::generate::swarm::takes_down;
-use schism_core::fault::{Fault, FaultKind, OLDEST_LEADER, Target};
+use schism_core::fault::{Fault, FaultKind, OLDEST_LEADER, ReplyLoss, Target};
 use schism_core::schedule::{Action, Anchor, Step, When};
 use std::time::Duration;
 
@@ -55,6 +55,7 @@ impl<'a, Op: Clone> Script<'a, Op> {
         self.when = fault.when;
         self.begin(fault, Duration::ZERO);
         self.give_work(fault);
+        self.overwrite_unanswered_request(fault);
         self.conflict(fault);
         if let Some(claim) = self.cluster.availability.clone().filter(|_| checks_availability) {
             self.push(Action::Fault(Fault::Available { claim, lasts: Duration::ZERO }));
@@ -174,6 +175,28 @@ impl<'a, Op: Clone> Script<'a, Op> {
         for (client, to) in [0, 2].into_iter().zip(self.fan_out(own.into_iter().chain(other))) {
             let write = self.unrelated.next();
             self.send(write, client, to);
+        }
+    }
+
+    /// Reads and overwrites a value while the node that forwarded it still waits for the reply. Only then can a later
+    /// read show that the node has repeated the request.
+    fn overwrite_unanswered_request(&mut self, fault: &Injection) {
+        let loses_reply = fault.span == Span::Long
+            && matches!(&fault.faults[..], [Fault::Intercept(it)] if matches!(it.loss, ReplyLoss::Cut(_)));
+        let is_forwarded = fault.peer.is_some()
+            && fault.peer == node_of(&self.base.server)
+            && self.cluster.focus.routing != Routing::MainRole;
+        if !loses_reply || !is_forwarded || self.has_commands() {
+            return;
+        }
+        let other = match self.cluster.serves(&fault.victim) {
+            true => fault.victim.clone(),
+            false => self.other_servers(&self.base.server).remove(0),
+        };
+        let (read, write) = (self.base.workload.read.as_ref(), self.conflicts.next());
+        for (client, work) in [(1, read), (2, write)] {
+            self.when = When::After(self.cluster.lengths.soon);
+            self.send(work, client, other.clone());
         }
     }
 

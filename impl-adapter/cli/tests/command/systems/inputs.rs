@@ -127,6 +127,13 @@ fn each_loss_of_a_reply_makes_a_node_or_a_test_repeat_its_request() {
 }
 
 #[test]
+#[ignore = "needs python3"]
+fn a_small_case_shows_that_a_node_repeats_a_forwarded_write() {
+    let (code, report) = System::forwarding_store(2).search(1);
+    assert!(code == Some(1) && report.contains("intercept the 1st reply of n1"), "{report}");
+}
+
+#[test]
 #[ignore = "needs python3, and searches"]
 fn soak_a_search_finds_the_bugs_of_batches_and_of_retries() {
     for (system, bug) in [
