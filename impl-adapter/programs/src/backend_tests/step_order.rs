@@ -73,6 +73,15 @@ fn schedules(has_roles: bool) -> impl Iterator<Item = String> {
     })
 }
 
+/// Whether no node is elected in a term below one that it has reached. Log patterns take such a line for a late one.
+fn has_rising_terms(steps: &str) -> bool {
+    let (lines, ran) =
+        (Vec::from_iter(steps.lines()), order(&run(&relays(), &in_units(steps, 1_000))));
+    ["-> n1", "-> n2"]
+        .iter()
+        .all(|to| ran.iter().filter(|number| lines[*number - 1].contains(to)).is_sorted())
+}
+
 fn on_processes(text: &str) -> Trace<Process> {
     on_processes_with("{id}", r"facts.elected = 'leads in term (?<term>\d+)'", text)
 }
@@ -127,6 +136,7 @@ fn programs_run_steps_in_the_order_of_the_simulator() {
 #[ignore = "needs real time, python3 and minutes"]
 fn soak_programs_run_steps_in_the_order_of_the_simulator() {
     let units = [150, 600, 3_000];
-    schedules(true).take(30).for_each(|steps| assert_same_order(&steps, &units, on_processes));
+    let rising = schedules(true).filter(|steps| has_rising_terms(steps));
+    rising.take(30).for_each(|steps| assert_same_order(&steps, &units, on_processes));
     schedules(false).take(30).for_each(|steps| assert_same_order(&steps, &units, on_maelstrom));
 }
