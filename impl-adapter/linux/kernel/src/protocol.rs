@@ -83,7 +83,6 @@ pub struct Boot {
     pub probes: Option<ProbedFile>,
 }
 
-#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 impl Boot {
     /// The value of [`Boot::private_folders`] for an ordinary host. Packages create their directories in `/run` at
     /// each boot, so a machine has those of this computer.
@@ -100,6 +99,7 @@ impl Boot {
         folders
     }
 
+    #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
     pub(crate) fn has(&self, behaviour: crate::version::KernelBehaviour) -> bool {
         self.version.and_then(crate::version::KernelVersion::new).unwrap_or_default().has(behaviour)
     }
