@@ -1,6 +1,6 @@
 //! The operations that a target file defines for its client command, such as `write token={acquire} value={unique}`.
 //!
-//! A [`Pattern`] of the file generates an [`OwnOp`] for a schedule. That may still refer to its client and to earlier
+//! A `Pattern` of the file generates an [`OwnOp`] for a schedule. That may still refer to its client and to earlier
 //! answers, which are filled in when it is sent. So a step stays valid if the shrinker removes others.
 
 use schism::history::History;

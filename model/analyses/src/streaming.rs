@@ -279,7 +279,7 @@ impl StreamCheck {
     }
 }
 
-/// The lines of a call and of its answer, from the number that [`StreamCheck`] gives an operation.
+/// The lines of a call and of its answer, from the number that `StreamCheck` gives an operation.
 pub const fn call_and_answer_lines(mark: u64) -> (u32, u32) {
     ((mark >> 32) as u32, mark as u32)
 }

@@ -43,7 +43,7 @@ pub struct EtcdOptions {
 pub struct PostgresOptions {
     /// Whether a write counts although the server has sent a warning with its success.
     pub ignores_warnings: bool,
-    /// One of [`LEVELS`]; `None` for the server's default.
+    /// One of `LEVELS`; `None` for the server's default.
     pub level: Option<&'static str>,
 }
 

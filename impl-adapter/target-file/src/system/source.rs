@@ -36,7 +36,7 @@ pub struct Source {
     pub(super) has_dropped_patterns: bool,
     #[serde(skip)]
     pub(super) extended: Vec<Base>,
-    /// See [`Document::left_out`].
+    /// See `Document::left_out`.
     #[serde(skip)]
     pub left_out: Vec<String>,
     /// See [`Document::secret_files`].

@@ -356,7 +356,7 @@ impl<K: ListKind> LogChecker<K> {
     }
 
     /// Upper bound for the term in which an entry was committed: the current term of the reporting
-    /// node, or [`UNKNOWN_TERM`] if that is unknown.
+    /// node, or `UNKNOWN_TERM` if that is unknown.
     pub fn commit_term_bound(&self, node: usize, id: EntryId) -> u64 {
         let current = self.nodes[node].current_term;
         let created = self.entries.entry(id).map_or(0, |entry| entry.term);
@@ -493,7 +493,7 @@ impl SnapshotRecord {
 impl<K: ListKind> LogChecker<K> {
     /// Checks that a snapshot contains exactly what was applied up to its index. State machines are
     /// deterministic, so two snapshots up to the same index must be equal, and no snapshot can go
-    /// beyond what some node has applied, except into a [gap](super::gaps) of committed entries.
+    /// beyond what some node has applied, except into a gap of committed entries.
     pub fn check_snapshot(
         &mut self,
         node: usize,
