@@ -244,6 +244,23 @@ fn soak_the_workflow_downloads_a_release_and_compiles_other_commits() {
 }
 
 #[test]
+fn a_night_does_not_pass_if_a_command_fails_after_its_search() {
+    let folder = Folder::new("kubernetes-exit-code");
+    let search = "schism check raft-rs --cases 20 && test $JOB_COMPLETION_INDEX = 0";
+    init(&folder, &format!("kubernetes -- sh -c '{search}'"));
+    let script = block_after(&read(&folder, "schism-search.yaml"), "args:");
+    let pod = |index: u32| {
+        let job = "RESULTS=$PWD SHARDS=2 WAIT_SECONDS=0 JOB_NAME=night JOB_UID=6f1c";
+        format!("{job}; export JOB_COMPLETION_INDEX={index}\n{script}")
+    };
+    expect(&folder, &pod(0), 0, "passed");
+    expect(&folder, &pod(1), 1, "passed");
+    let output = expect(&folder, &pod(2), 3, "shard 2 ended with exit code 1");
+    assert!(output.contains("total: UNKNOWN") && output.contains("\nINCOMPLETE: "), "{output}");
+    assert!(!folder.0.join("report.json").exists());
+}
+
+#[test]
 fn the_pods_of_the_cron_job_keep_only_a_complete_report() {
     let folder = Folder::new("kubernetes");
     let next = init(&folder, &format!("kubernetes {SEARCH}"));

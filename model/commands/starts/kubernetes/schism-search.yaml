@@ -106,6 +106,7 @@ spec:
                     find . -path '*/proptest-regressions/*' -type f -newer "$start" |
                       tar -cf - -T - | tar -xf - -C "$attempt/regressions"
                     [ -z "$stopped" ] || exit 143
+                    [ "$code" != 137 ] || exit 137
                     echo "$code" >"$attempt/exit-code"
                     mv "$attempt" "$RESULTS/$night/shards/$shard"
                   }
@@ -127,12 +128,26 @@ spec:
                     done
                   }
 
+                  # Whether the runs of a shard explain its exit code. Otherwise a command failed outside of a search.
+                  has_result() {
+                    grep -qx '[03]' "$1/exit-code" || ls "$1"/runs/*/*-failed/run.json >/dev/null 2>&1
+                  }
+
                   run_report() {
                     cd "$RESULTS"
                     complete=yes code=0
                     wait_for_shards || complete=''
+                    set --
+                    for shard in "$night"/shards/*; do
+                      [ -d "$shard" ] || continue
+                      if has_result "$shard"; then
+                        set -- "$@" "$shard"
+                      else
+                        complete=''
+                        echo "shard ${shard##*/} ended with exit code $(cat "$shard/exit-code"); see the log of its pod"
+                      fi
+                    done >"$night/report.txt"
                     # The failures that an evicted shard has found count too.
-                    set -- "$night/shards"
                     for run in "$night"/attempts/*/runs/*/*-failed; do
                       [ ! -f "$run/run.json" ] || set -- "$@" "$run"
                     done
@@ -141,8 +156,9 @@ spec:
                     done
                     # If this pod runs again, it must not compare the report with itself.
                     [ -f "$night/earlier.json" ] || [ ! -f report.json ] || cp report.json "$night/earlier.json"
-                    schism report "$@" --corpus corpus --compare "$night/earlier.json" --json "$night/report.json" \
-                      --html "$night/report.html" --junit "$night/report.xml" >"$night/report.txt" || code=$?
+                    [ $# = 0 ] ||
+                      schism report "$@" --corpus corpus --compare "$night/earlier.json" --json "$night/report.json" \
+                        --html "$night/report.html" --junit "$night/report.xml" >>"$night/report.txt" || code=$?
                     # A shard can also end without storing a run.
                     if [ ! -f "$night/report.json" ] ||
                       tr -d ' \n' <"$night/report.json" | grep -q '"missing":\[[0-9]'; then
