@@ -243,16 +243,19 @@ fn soak_the_workflow_downloads_a_release_and_compiles_other_commits() {
     expect(&folder, &format!("{damage}\n{}", job("v1")), 1, "did NOT match");
 }
 
+/// The script of one pod of a search with two shards. Pod 2 writes the report.
+fn pod_script(folder: &Folder, index: u32) -> String {
+    let script = block_after(&read(folder, "schism-search.yaml"), "args:");
+    let job = "RESULTS=$PWD SHARDS=2 WAIT_SECONDS=0 JOB_NAME=night JOB_UID=6f1c";
+    format!("{job}; export JOB_COMPLETION_INDEX={index}; mkdir -p {index}; cd {index}\n{script}")
+}
+
 #[test]
 fn a_night_does_not_pass_if_a_command_fails_after_its_search() {
     let folder = Folder::new("kubernetes-exit-code");
     let search = "schism check raft-rs --cases 20 && test $JOB_COMPLETION_INDEX = 0";
     init(&folder, &format!("kubernetes -- sh -c '{search}'"));
-    let script = block_after(&read(&folder, "schism-search.yaml"), "args:");
-    let pod = |index: u32| {
-        let job = "RESULTS=$PWD SHARDS=2 WAIT_SECONDS=0 JOB_NAME=night JOB_UID=6f1c";
-        format!("{job}; export JOB_COMPLETION_INDEX={index}\n{script}")
-    };
+    let pod = |index: u32| pod_script(&folder, index);
     expect(&folder, &pod(0), 0, "passed");
     expect(&folder, &pod(1), 1, "passed");
     let output = expect(&folder, &pod(2), 3, "shard 2 ended with exit code 1");
@@ -265,11 +268,7 @@ fn the_pods_of_the_cron_job_keep_only_a_complete_report() {
     let folder = Folder::new("kubernetes");
     let next = init(&folder, &format!("kubernetes {SEARCH}"));
     assert_eq!(next, "kubectl apply -f schism-volume.yaml -f schism-search.yaml");
-    let script = block_after(&read(&folder, "schism-search.yaml"), "args:");
-    let pod = |index: u32| {
-        let job = "RESULTS=$PWD SHARDS=2 WAIT_SECONDS=0 JOB_NAME=night JOB_UID=6f1c";
-        format!("{job} JOB_COMPLETION_INDEX={index}; mkdir -p {index}; cd {index}\n{script}")
-    };
+    let pod = |index: u32| pod_script(&folder, index);
     expect(&folder, &pod(0), 1, "FAILED");
     expect(&folder, &pod(2), 1, "\nINCOMPLETE: ");
     assert!(!folder.0.join("report.json").exists());
