@@ -128,7 +128,7 @@ spec:
                     done
                   }
 
-                  # Whether the runs of a shard explain its exit code. Otherwise a command failed outside of a search.
+                  # A shard has no result if its command failed although no search found a bug.
                   has_result() {
                     grep -qx '[03]' "$1/exit-code" || ls "$1"/runs/*/*-failed/run.json >/dev/null 2>&1
                   }
