@@ -194,10 +194,10 @@ impl<'a, Op: Clone> Script<'a, Op> {
             false => self.other_servers(&self.base.server).remove(0),
         };
         let (read, write) = (self.base.workload.read.as_ref(), self.conflicts.next());
-        for (client, work) in [(1, read), (2, write)] {
-            self.when = When::After(self.cluster.lengths.soon);
-            self.send(work, client, other.clone());
-        }
+        // The node's timeout is not known, so neither request waits longer than it must.
+        self.when = NEXT;
+        self.send_and_await(read, 1, other.clone());
+        self.send(write, 2, other);
     }
 
     /// Waits for the span of a fault. Other nodes then get requests that conflict with that of the base run.

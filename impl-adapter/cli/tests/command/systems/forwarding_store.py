@@ -9,6 +9,7 @@ from threading import Thread
 
 attempts, node, port, peer_port = map(int, sys.argv[1:5])
 primary = ("127.0.0.1", int(sys.argv[5].split(",")[0]))
+timeout = float(sys.argv[6])
 data: dict[bytes, bytes] = {}
 
 
@@ -20,7 +21,7 @@ def apply(key: bytes, value: bytes = b"") -> bytes:
 
 def forward(key: bytes, value: bytes) -> bytes:
     for _ in range(attempts):
-        with suppress(OSError), socket.create_connection(primary, timeout=0.2) as link:
+        with suppress(OSError), socket.create_connection(primary, timeout=timeout) as link:
             link.sendall(b"%s %s\n" % (key, value))
             if (line := link.makefile("rb").readline()).endswith(b"\n"):
                 return line.strip()

@@ -32,11 +32,11 @@ impl System {
         ))
     }
 
-    fn forwarding_store(attempts: u32) -> System {
+    fn forwarding_store(attempts: u32, timeout_seconds: f64) -> System {
         System::new(&format!(
             "nodes = 3\nclient = 'http /{{key}}'\npromise = 'linearizable'\nsurvives = 'partitions'
             largest-value = 0\nmember = '{{public_port}}'
-            start = 'python3 -S {{here}}/forward.py {attempts} {{id}} {{port}} {{peer_port}} {{members}}'"
+            start = 'python3 -S {{here}}/forward.py {attempts} {{id}} {{port}} {{peer_port}} {{members}} {timeout_seconds}'"
         ))
     }
 
@@ -129,8 +129,10 @@ fn each_loss_of_a_reply_makes_a_node_or_a_test_repeat_its_request() {
 #[test]
 #[ignore = "needs python3"]
 fn a_small_case_shows_that_a_node_repeats_a_forwarded_write() {
-    let (code, report) = System::forwarding_store(2).search(1);
-    assert!(code == Some(1) && report.contains("intercept the 1st reply of n1"), "{report}");
+    for timeout_seconds in [0.02, 0.2] {
+        let (code, report) = System::forwarding_store(2, timeout_seconds).search(1);
+        assert!(code == Some(1) && report.contains("intercept the 1st reply of n1"), "{report}");
+    }
 }
 
 #[test]
@@ -138,7 +140,7 @@ fn a_small_case_shows_that_a_node_repeats_a_forwarded_write() {
 fn soak_a_search_finds_the_bugs_of_batches_and_of_retries() {
     for (system, bug) in [
         (System::store("lossy"), "linearizable"),
-        (System::forwarding_store(2), "linearizable"),
+        (System::forwarding_store(2, 0.2), "linearizable"),
         (System::shop("shop"), "charged twice"),
         (System::shop("customer"), "charged twice"),
     ] {
@@ -147,7 +149,8 @@ fn soak_a_search_finds_the_bugs_of_batches_and_of_retries() {
             code == Some(1) && report.contains(bug)
         });
     }
-    for system in [System::store("sound"), System::forwarding_store(1), System::shop("nobody")] {
+    for system in [System::store("sound"), System::forwarding_store(1, 0.2), System::shop("nobody")]
+    {
         let (code, report) = system.search(1);
         assert_eq!(code, Some(0), "{report}");
     }
