@@ -264,6 +264,23 @@ fn a_night_does_not_pass_if_a_command_fails_after_its_search() {
 }
 
 #[test]
+fn a_shard_that_was_killed_can_complete_its_night_later() {
+    let folder = Folder::new("kubernetes-late-shard");
+    let search = "test -e killed && exit 137; schism check raft-rs --cases 40";
+    init(&folder, &format!("kubernetes -- sh -c '{search}'"));
+    let pod = |index: u32| pod_script(&folder, index);
+    expect(&folder, &pod(0), 0, "passed");
+    expect(&folder, &format!("mkdir 1; touch 1/killed; {}", pod(1)), 137, "");
+    expect(&folder, &pod(2), 3, "\nINCOMPLETE: ");
+    expect(&folder, &format!("rm 1/killed; {}", pod(1)), 0, "passed");
+    // The report's pod can run twice, and the first night has no earlier one.
+    for _ in 0..2 {
+        let output = expect(&folder, &pod(2), 0, "written to corpus");
+        assert!(output.contains("so nothing is compared"), "{output}");
+    }
+}
+
+#[test]
 fn the_pods_of_the_cron_job_keep_only_a_complete_report() {
     let folder = Folder::new("kubernetes");
     let next = init(&folder, &format!("kubernetes {SEARCH}"));

@@ -135,8 +135,9 @@ spec:
 
                   run_report() {
                     cd "$RESULTS"
-                    complete=yes code=0
-                    wait_for_shards || complete=''
+                    complete=yes code=0 merge=yes
+                    # A shard that starts late needs the same corpus as the others.
+                    wait_for_shards || complete='' merge=''
                     set --
                     for shard in "$night"/shards/*; do
                       [ -d "$shard" ] || continue
@@ -155,10 +156,11 @@ spec:
                       [ ! -d "$files" ] || cp -R "$files" "$night"
                     done
                     # If this pod runs again, it must not compare the report with itself.
-                    [ -f "$night/earlier.json" ] || [ ! -f report.json ] || cp report.json "$night/earlier.json"
+                    [ -f "$night/report.json" ] || [ ! -f report.json ] || cp report.json "$night/earlier.json"
                     [ $# = 0 ] ||
-                      schism report "$@" --corpus corpus --compare "$night/earlier.json" --json "$night/report.json" \
-                        --html "$night/report.html" --junit "$night/report.xml" >>"$night/report.txt" || code=$?
+                      schism report "$@" ${merge:+--corpus corpus} --compare "$night/earlier.json" \
+                        --json "$night/report.json" --html "$night/report.html" --junit "$night/report.xml" \
+                        >>"$night/report.txt" || code=$?
                     # A shard can also end without storing a run.
                     if [ ! -f "$night/report.json" ] ||
                       tr -d ' \n' <"$night/report.json" | grep -q '"missing":\[[0-9]'; then
