@@ -38,12 +38,9 @@ pub const PROBE_PAUSE: Duration = Duration::from_millis(20);
 pub const IDLE_TIME: Duration = Duration::from_secs(60);
 /// The time between two attempts of a write at [`Pace::Simulated`].
 const SIMULATED_PAUSE: Duration = Duration::from_millis(50);
-/// In virtual time, replicas that still lag after the settle time are watched for at least this long.
+/// In virtual time, replicas that still lag after the settle time are watched for at least this long. Replicas that
+/// agree on answers which lack a write get no more, because each run with a lost write pays for that wait.
 const OVERTIME_MIN: Duration = Duration::from_secs(30);
-/// A generous settle time is at least this multiple of the longest timeout that trials have shown.
-const TIMEOUTS_PER_SETTLE: u32 = 8;
-/// The shortest wait for a missing write in a generous settle time. A timeout that no trial has shown may take a minute.
-pub const LOSS_WAIT_MIN: Duration = Duration::from_secs(90);
 /// After this number of events, a run neither idles nor goes into overtime, so that it stays below the simulator's limit.
 const EVENTS_MAX: u64 = 2_000_000;
 /// A drain ends after this number of different answers.
@@ -71,9 +68,6 @@ pub enum Pace {
 pub struct Rules {
     /// See [`Timing::settle`](schism_core::schedule::Timing::settle).
     pub settle: Duration,
-    /// Whether the settle time is no promise of the system, but outlasts several of its timeouts. If all replicas show
-    /// the last write, an earlier one then gets only the time of one timeout, and as much as the run has taken.
-    pub has_generous_settle: bool,
     /// How long replicas are watched after the settle time, to tell slow ones from stuck ones.
     pub overtime: Duration,
     /// See [`Schedule::idle`](schism_core::schedule::Schedule::idle).
@@ -99,7 +93,6 @@ impl Rules {
     pub fn new(settle: Duration, claim: &schism_core::fault::Nemesis) -> Rules {
         Rules {
             settle,
-            has_generous_settle: false,
             overtime: settle,
             idle: claim.idle.unwrap_or_default(),
             pace: Pace::Sequential,
@@ -575,9 +568,11 @@ impl<N: Node> Ending<N> {
             && !self.rules.is_legacy
             && status < ReadStatus::Unserved
             && trace.counts.events < EVENTS_MAX;
-        let limit =
-            self.deadline() + if has_overtime { self.rules.overtime } else { Duration::ZERO };
-        let limit = self.limit_for_loss(cluster).map_or(limit, |it| it.min(limit));
+        let overtime = match self.lagging.is_empty() && self.reads.are_agreed_but_rejected() {
+            true => self.rules.overtime.min(OVERTIME_MIN),
+            false => self.rules.overtime,
+        };
+        let limit = self.deadline() + if has_overtime { overtime } else { Duration::ZERO };
         if seen_at >= limit {
             return self.complete_reads(cluster, now);
         }
@@ -590,18 +585,6 @@ impl<N: Node> Ending<N> {
         self.reads.repeat();
         self.back_off(now, limit);
         None
-    }
-
-    /// See [`Rules::has_generous_settle`]. A node that backs off may wait as long as a fault has lasted.
-    fn limit_for_loss(&self, cluster: Cluster<'_, N>) -> Option<Time> {
-        let last_value = (FIRST_PROBE + self.writes.checked_sub(1)?).to_string();
-        let since = self.reads.rejected_since().filter(|_| {
-            self.rules.has_generous_settle
-                && self.lagging.is_empty()
-                && self.reads.agree_and_show(cluster, &last_value)
-        })?;
-        let timeout = LOSS_WAIT_MIN.max(self.rules.settle / TIMEOUTS_PER_SETTLE);
-        Some(since + timeout + since.since(Time::ZERO))
     }
 
     fn note_slow_replicas(&mut self, cluster: Cluster<'_, N>, now: Time) {

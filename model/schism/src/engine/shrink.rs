@@ -42,7 +42,6 @@ use schism_recording::trace::{Digest, EventKind, StepRecord, Trace};
 use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
 use schism_search::counterexample::{Confidence, Cost, Counterexample};
 use schism_search::shrink::{READABLE_STEPS_MAX, Shrinker, Stage, WALK_STEPS_MIN};
-use schism_simulator::ending::LOSS_WAIT_MIN;
 use small_start::find_small_case;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -628,11 +627,11 @@ fn short_settle(engine: &Engine, start: &ShrinkStart, trace: &Trace<AnyNode>) ->
     let claimed = engine.subject.availability.as_ref().map_or(Duration::ZERO, |it| it.within);
     let needed = SHORT_SETTLE_MIN.max(failover * SHORT_SETTLE_FAILOVERS).max(claimed);
     // A write that is lost needs no time to recover.
-    let (short, waited_min) = match start.failure.clause.starts_with("lost ") {
-        true => (needed, settle.min(LOSS_WAIT_MIN)),
-        false => (needed.max(settle / VIRTUAL_SETTLE_PARTS), settle),
+    let short = match start.failure.clause.starts_with("lost ") {
+        true => needed,
+        false => needed.max(settle / VIRTUAL_SETTLE_PARTS),
     };
-    (trace.ended.time.since(quiesce.at.time) >= waited_min && short <= settle / 2).then_some(short)
+    (trace.ended.time.since(quiesce.at.time) >= settle && short <= settle / 2).then_some(short)
 }
 
 /// The violation of a whole run of a schedule, if it has this failure. The run is then kept.

@@ -6,7 +6,6 @@ use crate::catch_panic_text;
 use schism_core::node::Node;
 use schism_history::history::History;
 use schism_history::id::NodeId;
-use schism_history::time::Time;
 use schism_history::verdict::{Verdict, Violation};
 use schism_properties::judge::Property;
 use schism_recording::observation::{Observation, observe};
@@ -49,8 +48,8 @@ pub(super) struct Acceptance {
     repeated: Vec<usize>,
     /// The earlier series that were rejected to their end. They must not hide that the current one lags, too.
     lost: Vec<Range<usize>>,
-    /// A hash of the answers that were judged last, if they were rejected, and the time at which they first were.
-    rejected: Option<(u64, Time)>,
+    /// A hash of the answers that were judged last, if they were rejected.
+    rejected: Option<u64>,
     /// The length of the history at the last judgement.
     judged: usize,
 }
@@ -80,16 +79,12 @@ impl Acceptance {
         self.rejected.is_some()
     }
 
-    pub(super) fn rejected_since(&self) -> Option<Time> {
-        self.rejected.map(|(_, since)| since)
-    }
-
     /// Judges the last round, unless the same `answers` were rejected before. A failure that the run also has without
     /// this series does not count, because no wait can remove it.
-    pub(super) fn judge<N: Node>(&mut self, cluster: Cluster<'_, N>, answers: u64, now: Time) {
+    pub(super) fn judge<N: Node>(&mut self, cluster: Cluster<'_, N>, answers: u64) {
         let all = &cluster.record_so_far().history.operations;
         self.judged = all.len();
-        if self.rejected.is_some_and(|(rejected, _)| rejected == answers) {
+        if self.rejected == Some(answers) {
             return;
         }
         let mut counts = vec![true; all.len()];
@@ -102,7 +97,6 @@ impl Acceptance {
                 .judge_responses(&History { operations: kept.map(|(it, _)| it.clone()).collect() })
         };
         let found = judge_first(all.len());
-        self.rejected =
-            (found.is_some() && found != judge_first(self.first)).then_some((answers, now));
+        self.rejected = (found.is_some() && found != judge_first(self.first)).then_some(answers);
     }
 }

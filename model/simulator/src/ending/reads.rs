@@ -277,7 +277,7 @@ impl<N: Node> FinalReads<N> {
         }
         self.is_round_over = true;
         if !self.all.is_empty() && cluster.rules().allows_stale_reads {
-            self.acceptance.judge(cluster, self.hash_answers(cluster), now);
+            self.acceptance.judge(cluster, self.hash_answers(cluster));
             let is_served = self.status() < ReadStatus::Unserved;
             self.was_served |= is_served;
             self.unserved_since =
@@ -302,20 +302,9 @@ impl<N: Node> FinalReads<N> {
         self.unserved_since
     }
 
-    /// The time since which the properties have rejected the same answers.
-    pub(super) fn rejected_since(&self) -> Option<Time> {
-        self.acceptance.rejected_since()
-    }
-
-    /// Whether the replicas agree on all reads, and each has just returned this value for one of them.
-    pub(super) fn agree_and_show(&self, cluster: Cluster<'_, N>, value: &str) -> bool {
-        let operations = &cluster.record_so_far().history.operations;
-        let shows = |(_, attempt): &(NodeId, usize)| matches!(&operations[*attempt].outcome, Outcome::Ok(answer) if answer.to_string().contains(value));
-        self.all.iter().all(|read| read.status == ReadStatus::Agreed)
-            && self.all.iter().any(|read| {
-                let answers = read.fresh_answers(cluster);
-                !answers.is_empty() && answers.iter().all(shows)
-            })
+    /// Whether the replicas agree on all reads, but the properties reject the answers.
+    pub(super) fn are_agreed_but_rejected(&self) -> bool {
+        self.acceptance.is_rejected() && self.all.iter().all(|it| it.status == ReadStatus::Agreed)
     }
 
     fn worst(&self) -> Option<&FinalRead<N>> {

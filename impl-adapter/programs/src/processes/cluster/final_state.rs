@@ -52,7 +52,6 @@ where
     fn rules(&self) -> Rules {
         let rules = Rules {
             allows_stale_reads: (self.workload.allows_stale_reads)(&self.system),
-            has_generous_settle: !self.system.sets_settle,
             repeats_recurring_reads: self.hosts.kernel().has(KernelBehaviour::RecurringAnswers),
             ..Rules::new(self.state.timing.settle, &self.state.claim)
         };
