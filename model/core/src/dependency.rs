@@ -339,6 +339,17 @@ where
         matches!(self, WithDependency::Application(node) if node.serves_clients())
     }
 
+    fn answers_reads_as_follower(&self) -> bool {
+        matches!(self, WithDependency::Application(node) if node.answers_reads_as_follower())
+    }
+
+    fn has_carried_out(&self, name: &str, argument: u64) -> Option<bool> {
+        match self {
+            WithDependency::Application(node) => node.has_carried_out(name, argument),
+            WithDependency::Dependency(_) => None,
+        }
+    }
+
     fn is_recovering(&self) -> bool {
         matches!(self, WithDependency::Application(node) if node.is_recovering())
     }

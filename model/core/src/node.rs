@@ -118,6 +118,12 @@ pub trait Node: Sized + 'static {
         true
     }
 
+    /// Whether the node answers reads in a healthy cluster even if it does not lead. If all voters say so, each of them
+    /// must answer the final reads of a simulated run. Otherwise Schism has to assume that followers may ignore clients.
+    fn answers_reads_as_follower(&self) -> bool {
+        false
+    }
+
     /// The node's beliefs about the cluster: who leads, and which members are alive. Scenarios
     /// check expectations such as `expect all see each other` against them. It is called only if
     /// the schedule has expectations.
@@ -133,6 +139,15 @@ pub trait Node: Sized + 'static {
     /// argument is 0.
     fn disturb(&mut self, _name: &str, _argument: u64, _io: &mut Io<Self>) -> bool {
         false
+    }
+
+    /// If a disturbance is a request of an administrator, such as a change of members: whether this node's state shows
+    /// its result. Return `None` for other disturbances, and for a request that the node would rightly refuse now.
+    ///
+    /// Once a simulated cluster has recovered, Schism repeats the last such request at the leader until this is no
+    /// longer `Some(false)`. The run fails if that takes longer than the settle time.
+    fn has_carried_out(&self, _name: &str, _argument: u64) -> Option<bool> {
+        None
     }
 
     /// Whether the node needs more events to finish the shutdown that [`Event::Stop`] began. The

@@ -1,5 +1,7 @@
 //! The options of one run. They change what it costs, what is kept of it, and how long it waits at its end.
 
+use crate::warning::WarningLevel;
+
 /// Tells the nodes and the harness of a run what it is for.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct RunOptions {
@@ -8,9 +10,11 @@ pub struct RunOptions {
     pub shares_events: bool,
     /// Whether the run replays a failure of a release that watched no replica beyond the settle time.
     pub lacks_overtime: bool,
-    /// Whether the first write of the quiesce phase does not wait for the followers. That suits the failure of an
-    /// earlier release, and a check that allows stuck followers.
-    pub lacks_catch_up: bool,
+    /// How the check treats a follower that needs a new write to catch up. If it allows that, the first write of the
+    /// quiesce phase does not wait for the followers.
+    pub stuck_followers: WarningLevel,
+    /// Whether the run replays a failure of a release that asked for no progress beyond the final writes and reads.
+    pub lacks_progress_rules: bool,
     /// Whether the run replays a failure of a release that never repeated a final read with an acceptable answer.
     pub trusts_recurring_answers: bool,
     /// Whether the run goes on in a livelock, because it replays a failure of another kind.
@@ -23,4 +27,12 @@ pub struct RunOptions {
     pub records_machines: bool,
     /// Whether the trace lists the injection points of the run.
     pub lists_points: bool,
+}
+
+impl RunOptions {
+    /// Whether the first write of the quiesce phase waits for the followers.
+    #[must_use]
+    pub fn awaits_followers(self) -> bool {
+        !self.lacks_progress_rules && self.stuck_followers != WarningLevel::Allow
+    }
 }

@@ -107,7 +107,7 @@ impl<'a, N: Node> Simulator<'a, N> {
         Ok(())
     }
 
-    fn leaders(&self) -> impl Iterator<Item = (NodeId, u64)> {
+    pub(super) fn leaders(&self) -> impl Iterator<Item = (NodeId, u64)> {
         let leaders = self.processes.iter().filter(|process| process.role.leads());
         leaders.map(|process| (process.io.id, process.role.term))
     }

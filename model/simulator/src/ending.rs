@@ -7,7 +7,7 @@
 //! probe, each later write and each wait for the replicas may take the settle time.
 
 mod acceptance;
-mod commit_progress;
+pub(crate) mod commit_progress;
 mod log_progress;
 mod reads;
 
@@ -17,7 +17,6 @@ use commit_progress::CommitProgress;
 use log_progress::LogProgress;
 use reads::{FinalReads, ReadStatus};
 use schism_core::node::{Node, Op};
-use schism_core::warning::WarningKind;
 use schism_history::history::{History, Outcome};
 use schism_history::id::{NodeId, join_nodes};
 use schism_history::seed::Seed;
@@ -332,10 +331,7 @@ impl<N: Node> Ending<N> {
         remarks.repeated_reads = self.reads.into_repeated();
         remarks.has_uncompared_answers = self.has_uncompared_answers;
         remarks.doubts.extend(self.doubt);
-        remarks
-            .checked_warnings
-            .extend(self.commits.is_checked().then_some(WarningKind::StuckFollower));
-        remarks.warnings.extend(self.commits.into_warning());
+        self.commits.add_findings(remarks);
     }
 
     fn end(&self) -> End {
@@ -721,7 +717,7 @@ fn distinct<T: Hash>(values: impl Iterator<Item = T>) -> Vec<T> {
     values.filter(|value| seen.insert(hash(value))).collect()
 }
 
-fn violation(clause: &str, rule: &str, explanation: String, at: Time) -> Violation {
+pub(crate) fn violation(clause: &str, rule: &str, explanation: String, at: Time) -> Violation {
     Violation {
         failure: Failure { property: "converges".to_owned(), clause: clause.to_owned() },
         headline: clause.to_owned(),

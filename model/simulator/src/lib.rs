@@ -48,6 +48,7 @@ use step_plan::StepPlan;
 use timeline_recorder::Timeline;
 
 mod abstract_state;
+mod admin_requests;
 mod availability;
 mod capture;
 mod claim_guard;

@@ -1,5 +1,6 @@
 //! Records the facts that programs report as lines, and keeps their reader informed about the nodes.
 
+use super::ending::commit_progress::CommitProgress;
 use super::{Run, Simulator};
 use schism_core::fact::{Accuracy, Fact, FactLine, MemberFact, ReportedFact};
 use schism_core::fault::Seen;
@@ -10,6 +11,7 @@ use schism_recording::fact_reader::describe_fact;
 use schism_recording::fact_reader::{FactReader, Leadership, Reading, Record};
 use schism_recording::trace::EventKind;
 use std::hash::Hash;
+use std::time::Duration;
 
 impl<N: Node> Run<'_, '_, N> {
     /// The leader of a node that is up, by its own facts.
@@ -24,6 +26,26 @@ impl<N: Node> Run<'_, '_, N> {
     /// Whether the run may wait for members to agree, because they report their beliefs exactly.
     pub const fn reports_beliefs(&self) -> bool {
         self.0.reports_members
+    }
+
+    /// Whether some program reports its facts exactly.
+    pub fn has_exact_programs(&self) -> bool {
+        let reader = self.0.fact_reader.as_ref();
+        reader.is_some_and(|reader| self.0.processes.iter().any(|it| reader.is_exact(it.io.id)))
+    }
+
+    /// Handles events until each of these programs has reached the commit index of its leader. Raises a warning if one
+    /// has not after the time `limit`.
+    pub fn await_followers(&mut self, nodes: &[NodeId], limit: Duration) {
+        let (mut progress, deadline) = (CommitProgress::default(), self.now() + limit);
+        while !self.is_over() && progress.has_lag(self.trace(), nodes) {
+            if self.now() >= deadline {
+                progress.warn(deadline, limit);
+                break;
+            }
+            self.wait(deadline);
+        }
+        progress.add_findings(&mut self.0.trace.remarks);
     }
 
     /// See [`FactReader::replace_node`].

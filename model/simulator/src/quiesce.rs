@@ -9,11 +9,13 @@
 //! The nodes keep their random election timeouts in this phase. With fixed ones, healthy systems
 //! would fail to elect a leader.
 
+use super::admin_requests::OpenRequest;
 use super::ending::{Ending, HealedCluster, Pace, Rules, Task, find_violation};
 use super::{Lane, QueuedEvent, Run, Simulator};
 use schism_core::fact::{FactRecord, NodeSet};
 use schism_core::fault::{Fault, OperatorStep};
 use schism_core::node::Node;
+use schism_core::run_options::RunOptions;
 use schism_history::history::History;
 use schism_history::id::{ClientId, NodeId};
 use schism_history::time::Time;
@@ -31,6 +33,8 @@ pub(crate) struct Quiesce<N: Node> {
     wakes: Vec<Time>,
     /// The members' views of each other, if nodes report them.
     membership: Option<RefCell<Group>>,
+    /// The request that is repeated after the ending, and the result of that ending.
+    open_request: Option<(OpenRequest, End)>,
 }
 
 impl<N: Node> Quiesce<N> {
@@ -42,14 +46,14 @@ impl<N: Node> Quiesce<N> {
 
 impl<N: Node> HealedCluster<N> for Simulator<'_, N> {
     fn rules(&self) -> Rules {
-        let options = self.processes.first().map(|it| it.io.host.options).unwrap_or_default();
+        let options = self.run_options();
         let rules = Rules::new(self.schedule.timing.settle, &self.schedule.claim);
         Rules {
             pace: Pace::Simulated,
             allows_stale_reads: !self.lag_tolerant.is_empty(),
             repeats_recurring_reads: !options.trusts_recurring_answers,
             follows_logs: true,
-            awaits_commits: !options.lacks_catch_up,
+            awaits_commits: options.awaits_followers(),
             ..rules.in_virtual_time(options.lacks_overtime)
         }
     }
@@ -68,6 +72,13 @@ impl<N: Node> HealedCluster<N> for Simulator<'_, N> {
         let servers = self.processes.iter().filter(|process| process.serves_clients);
         let all = servers.map(|process| process.io.id);
         all.filter(|node| voters.is_none_or(|voters| NodeSet(voters).contains(*node))).collect()
+    }
+
+    fn required_answers(&self) -> Option<usize> {
+        let readers = self.readers();
+        let mut nodes = readers.iter().map(|id| self.processes[id.index()].node.as_ref());
+        let are_all_bound = nodes.all(|node| node.is_some_and(N::answers_reads_as_follower));
+        (are_all_bound && !self.run_options().lacks_progress_rules).then_some(readers.len())
     }
 
     fn judge_responses(&self, history: &History<N::Spec>) -> Option<Violation> {
@@ -99,6 +110,10 @@ impl<N: Node> Run<'_, '_, N> {
 }
 
 impl<N: Node> Simulator<'_, N> {
+    fn run_options(&self) -> RunOptions {
+        self.processes.first().map(|it| it.io.host.options).unwrap_or_default()
+    }
+
     pub(super) fn refuse_in_quiet_period(&self, fault: &Fault) -> Result<(), String> {
         let lacks_kind =
             matches!(fault, Fault::WakeLate { .. } | Fault::Operator(OperatorStep::Revive(_)));
@@ -119,7 +134,8 @@ impl<N: Node> Simulator<'_, N> {
         self.timeline.mark_changed();
         self.retries.stop();
         let membership = self.reports_members.then(|| self.reported_membership().into());
-        self.quiesce = Some(Quiesce { ending: None, wakes: Vec::new(), membership });
+        self.quiesce =
+            Some(Quiesce { ending: None, wakes: Vec::new(), membership, open_request: None });
         self.end_all_faults();
         match self.harness {
             Some(harness) => self.quiesce_with(harness),
@@ -178,6 +194,35 @@ impl<N: Node> Simulator<'_, N> {
     pub(super) fn handle_wake(&mut self) {
         self.quiesce.iter_mut().for_each(|quiesce| _ = quiesce.wakes.pop());
         self.continue_ending();
+        let Some((request, end)) = self.quiesce.as_mut().and_then(|it| it.open_request.take())
+        else {
+            return;
+        };
+        match self.repeat_request(request) {
+            _ if self.end.is_some() => {}
+            Some(next) => self.await_request(request, end, next),
+            None => self.conclude(end),
+        }
+    }
+
+    fn await_request(&mut self, request: OpenRequest, end: End, until: Time) {
+        if let Some(quiesce) = &mut self.quiesce {
+            quiesce.open_request = Some((request, end));
+        }
+        self.wake_ending(until);
+    }
+
+    /// Ends the run, unless the cluster has recovered and still has to carry out a request of its administrator.
+    fn complete_ending(&mut self, end: End) {
+        let remarks = &self.trace.remarks;
+        let has_recovered = remarks.unconverged.is_none()
+            && remarks.doubts.is_empty()
+            && matches!(&end, End::Settled { lagging, unanswered_read: None, .. } if lagging.is_empty());
+        let is_checked = has_recovered && !self.run_options().lacks_progress_rules;
+        match is_checked.then(|| self.find_open_request()).flatten() {
+            Some(request) => self.await_request(request, end, self.now),
+            None => self.conclude(end),
+        }
     }
 
     /// Carries out the tasks that are due.
@@ -197,7 +242,7 @@ impl<N: Node> Simulator<'_, N> {
                 Task::Probed(_) | Task::Inspect => {}
                 Task::End(end) => {
                     ending.add_findings(&mut self.trace.remarks);
-                    return self.conclude(end);
+                    return self.complete_ending(end);
                 }
             }
         }

@@ -122,6 +122,8 @@ pub(in crate::processes) enum Stage {
     },
     /// The reads that show what a backup has restored.
     Read(Vec<String>),
+    /// The part of `Quiesce` before its first request.
+    Recover,
 }
 
 /// The result of a command.
@@ -200,6 +202,8 @@ pub(in crate::processes) enum Notice {
     Serving(Vec<u32>),
     /// The time of the steps begins.
     Begun,
+    /// [`Stage::Recover`] is over, and these nodes belong to the cluster.
+    Recovered(Vec<u32>),
     /// The number of orders so far that it has handled, and whether steps have to wait all the same.
     Progress {
         handled: u64,

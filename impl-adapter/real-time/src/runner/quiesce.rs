@@ -57,7 +57,12 @@ fn doubt_actions(backend: &mut impl Backend, has_written: bool) -> bool {
     doubt.is_some()
 }
 
-async fn recover(backend: &mut impl Backend) -> Result<()> {
+/// Ends all faults and waits for the nodes, unless that has been done already.
+#[doc(hidden)]
+pub async fn recover(backend: &mut impl Backend) -> Result<()> {
+    if backend.state().quiesced_at.is_some() {
+        return Ok(());
+    }
     backend.state_mut().record_event(None, EventKind::Quiesce);
     backend.state_mut().quiesced_at = Some(backend.state().now());
     end_all_faults(backend).await?;

@@ -133,8 +133,12 @@ impl Finder {
                 self.nodes[node].elected_at = record.time;
                 None
             }
-            // A commit at the time of the election was known before it.
-            Fact::Committed { index } if leads && record.time > self.nodes[node].elected_at => {
+            // A Rust node reports the facts of an event together, so it may have known a commit before its election.
+            Fact::Committed { index }
+                if leads
+                    && (record.time > self.nodes[node].elected_at
+                        || self.checker.is_program(node)) =>
+            {
                 self.suspect_commit(node, term, index)
             }
             Fact::ChangeProposed { index } if leads => {

@@ -36,7 +36,7 @@ use schism_core::node::Node;
 use schism_core::run_options::RunOptions;
 use schism_core::sabotage::Sabotage;
 use schism_core::schedule::{Schedule, Timing};
-use schism_core::warning::{WarningKind, WarningLevel, WarningLevels};
+use schism_core::warning::{WarningKind, WarningLevels};
 use schism_history::error::Error;
 use schism_history::history::Outcome;
 use schism_history::verdict::{Failure, Verdict, Violation};
@@ -64,8 +64,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-/// See [`RunOptions::lacks_catch_up`].
-const FIRST_FORMAT_WITH_CATCH_UP: u32 = 9;
+/// See [`RunOptions::lacks_progress_rules`].
+const FIRST_FORMAT_WITH_PROGRESS_RULES: u32 = 9;
 
 /// A property of a check.
 pub(crate) enum Judge<N: Node> {
@@ -486,8 +486,8 @@ impl<N: Node> Subject<N> {
 
     /// Lets a failure that was saved in this format keep its trace and its name.
     pub(crate) fn follow_format(&mut self, format: u32) {
-        self.options.lacks_catch_up = format < FIRST_FORMAT_WITH_CATCH_UP;
-        self.options.trusts_recurring_answers = self.options.lacks_catch_up;
+        self.options.lacks_progress_rules = format < FIRST_FORMAT_WITH_PROGRESS_RULES;
+        self.options.trusts_recurring_answers = self.options.lacks_progress_rules;
         for clause in Clause::ALL.into_iter().filter(|clause| clause.first_format() > format) {
             self.accept_clause(clause);
         }
@@ -669,8 +669,9 @@ impl<N: Node> Subject<N> {
         let mut options = self.options;
         options.trusts_recurring_answers |=
             !schedule.kernel().has(KernelBehaviour::RecurringAnswers);
-        options.lacks_catch_up |= schedule.kernel().format() < FIRST_FORMAT_WITH_CATCH_UP
-            || self.warning_levels.of(WarningKind::StuckFollower) == WarningLevel::Allow;
+        options.lacks_progress_rules |=
+            schedule.kernel().format() < FIRST_FORMAT_WITH_PROGRESS_RULES;
+        options.stuck_followers = self.warning_levels.of(WarningKind::StuckFollower);
         let timed = timings::TimedRun::begin();
         let trace = self.track(schedule, || {
             simulation.execute(schedule, recording, mode, options, &lag_tolerant)

@@ -1,13 +1,13 @@
 //! Finds the voters that have not reached the commit index of their leader, by the facts about each log.
 
 use super::log_progress::members_of;
-use schism_core::fact::{Fact, FactRecord};
+use schism_core::fact::{Accuracy, Fact, FactRecord, NodeSet};
 use schism_core::node::Node;
 use schism_core::warning::{Warning, WarningKind};
 use schism_history::id::NodeId;
 use schism_history::time::Time;
 use schism_properties::judge::convergence::format_settle_time;
-use schism_recording::trace::Trace;
+use schism_recording::trace::{Remarks, Trace};
 use std::time::Duration;
 
 #[derive(Clone, Copy, Default)]
@@ -19,6 +19,10 @@ struct Replica {
     incarnation: u32,
     /// The term that it leads; 0 for none.
     leads: u64,
+    /// Whether it is a program that reports each of its commits.
+    is_exact_program: bool,
+    /// The voters of the last configuration that it has reported.
+    voters: Option<NodeSet>,
 }
 
 #[derive(Default)]
@@ -30,6 +34,7 @@ struct Log {
     last_election: u64,
     /// Whether a node has reported a commit while it did not lead. Some systems report only those of leaders.
     has_follower_commits: bool,
+    has_programs: bool,
 }
 
 /// A voter that is behind another one.
@@ -49,11 +54,20 @@ impl Log {
             if replica.incarnation != record.incarnation {
                 *replica = Replica {
                     commit: replica.commit,
+                    is_exact_program: replica.is_exact_program,
                     incarnation: record.incarnation,
                     ..Replica::default()
                 };
             }
             match record.fact {
+                Fact::Program { accuracy, is_replaced } => {
+                    self.has_programs = true;
+                    replica.is_exact_program = accuracy == Accuracy::Exact;
+                    replica.commit = if is_replaced { 0 } else { replica.commit };
+                }
+                Fact::Configured { config, .. } => {
+                    replica.voters = Some(NodeSet(config.voters.0 | config.outgoing.0));
+                }
                 Fact::Booted { applied, .. } => replica.commit = replica.commit.max(applied),
                 Fact::Term { term, .. } if term > replica.leads => replica.leads = 0,
                 Fact::Elected { term } => {
@@ -68,8 +82,9 @@ impl Log {
         }
     }
 
-    const fn shows_lag(&self) -> bool {
-        self.has_follower_commits && self.last_election > 0
+    fn shows_lag(&self) -> bool {
+        let is_reliable = !self.has_programs || self.replicas.iter().any(|it| it.is_exact_program);
+        self.has_follower_commits && self.last_election > 0 && is_reliable
     }
 
     /// Without a leader, the next one is likely to commit what any voter has committed.
@@ -77,6 +92,12 @@ impl Log {
         let voters =
             voters.map(|node| (node, self.replicas.get(node.index()).copied().unwrap_or_default()));
         let leader = voters.clone().find(|(_, it)| it.leads == self.last_election);
+        // The caller does not know which programs vote, and a line of a log may be missing.
+        let known_voters = leader.and_then(|(_, it)| it.voters);
+        let voters = voters.filter(|(node, it)| {
+            !self.has_programs
+                || it.is_exact_program && known_voters.is_none_or(|known| known.contains(*node))
+        });
         let leader = leader.map(|(node, it)| (node, it.current_commit));
         let goal =
             leader.map(|(_, commit)| commit).or(voters.clone().map(|(_, it)| it.commit).max())?;
@@ -87,7 +108,7 @@ impl Log {
 
 /// The log without a group, followed by those of the named groups.
 #[derive(Default)]
-pub(super) struct CommitProgress {
+pub(crate) struct CommitProgress {
     logs: Vec<Log>,
     /// The lags that were found last, each with the name of its group.
     lags: Vec<(Lag, Option<&'static str>)>,
@@ -96,7 +117,7 @@ pub(super) struct CommitProgress {
 
 impl CommitProgress {
     /// Whether a voter lags in any log. `voters` are those of the log without a group.
-    pub(super) fn has_lag<N: Node>(&mut self, trace: &Trace<N>, voters: &[NodeId]) -> bool {
+    pub(crate) fn has_lag<N: Node>(&mut self, trace: &Trace<N>, voters: &[NodeId]) -> bool {
         let groups = &trace.remarks.groups;
         self.logs.resize_with(1 + groups.all.len(), Log::default);
         self.logs[0].read(&trace.facts);
@@ -113,7 +134,7 @@ impl CommitProgress {
     }
 
     /// Raises a warning if a voter still lags behind a leader after the time `waited`.
-    pub(super) fn warn(&mut self, now: Time, waited: Duration) {
+    pub(crate) fn warn(&mut self, now: Time, waited: Duration) {
         self.warning = self.lags.iter().find_map(|(lag, group)| {
             let (leader, goal) = lag.leader?;
             let text = format!(
@@ -127,12 +148,10 @@ impl CommitProgress {
         });
     }
 
-    /// Whether the facts could show a stuck follower.
-    pub(super) fn is_checked(&self) -> bool {
-        self.logs.iter().any(Log::shows_lag)
-    }
-
-    pub(super) fn into_warning(self) -> Option<Warning> {
-        self.warning
+    /// Records the warning, and whether the facts could have shown a stuck follower.
+    pub(crate) fn add_findings(self, remarks: &mut Remarks) {
+        let is_checked = self.logs.iter().any(Log::shows_lag);
+        remarks.checked_warnings.extend(is_checked.then_some(WarningKind::StuckFollower));
+        remarks.warnings.extend(self.warning);
     }
 }

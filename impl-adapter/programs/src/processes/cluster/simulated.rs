@@ -26,7 +26,7 @@ use schism::trace::{End, EventKind};
 use schism::{ClientId, NodeId, Role, Schedule};
 use schism_linux_kernel::{FOLDER, address_of, guest, server_ports};
 use schism_real_time::runner::backend::Backend;
-use schism_real_time::runner::quiesce::{quiesce, quiesce_without_clients, run_for};
+use schism_real_time::runner::quiesce::{quiesce, quiesce_without_clients, recover, run_for};
 use schism_real_time::runner::state::{ClusterState, DownCause, NodeState};
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{Error, Result, Write};
@@ -295,6 +295,14 @@ impl SimulatedCluster {
                 None => self.serve().await?,
                 Some(Stage::Steps { tries_digest, samples_metrics }) => {
                     self.begin_steps(tries_digest, samples_metrics).await?;
+                }
+                Some(Stage::Recover) => {
+                    self.end_writers();
+                    self.finish_upgrade_jobs().await?;
+                    recover(self).await?;
+                    let is_ready = |node: &NodeId| self.state.node(*node).is_ready;
+                    Notice::Recovered(self.present().filter(is_ready).map(|it| it.0).collect())
+                        .send();
                 }
                 Some(Stage::Quiesce { idle }) if !self.system.has_client() => {
                     self.settle_without_clients(idle).await?;

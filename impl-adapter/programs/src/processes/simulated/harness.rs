@@ -103,6 +103,8 @@ enum Progress {
     Forming,
     Formed,
     Begun,
+    /// All faults have ended, and the nodes have had their time to become ready.
+    Recovered,
     /// The operator has read what is left.
     Finished,
 }
@@ -157,6 +159,8 @@ struct State {
     probe_tests: Vec<ProbeTest>,
     /// The answers to the last question for the members.
     members: BTreeMap<NodeId, Vec<String>>,
+    /// The members that were ready after [`Stage::Recover`].
+    recovered: Vec<NodeId>,
 }
 
 impl State {
@@ -498,6 +502,7 @@ impl SystemHarness {
             }
             Notice::Formed => self.state.borrow_mut().progress = Progress::Formed,
             Notice::Begun => self.state.borrow_mut().progress = Progress::Begun,
+            Notice::Recovered(nodes) => self.note_recovered(&nodes),
             Notice::Progress { handled, is_busy } => {
                 let state = &mut *self.state.borrow_mut();
                 state.handled = handled;
@@ -751,6 +756,9 @@ impl Harness<Server> for SystemHarness {
             || self.system.system.has_restarts()
             || self.watches_late_exits()
             || self.system.system.membership.is_some();
+        if reads.is_none() {
+            self.await_followers(run);
+        }
         let stage = reads.map_or(Stage::Quiesce { idle: run.schedule().idle() }, Stage::Read);
         self.run_until(run, Some(stage), Progress::Finished);
         self.await_agreement(run);

@@ -36,14 +36,18 @@ const fn requirement(kind: WarningKind) -> &'static str {
         WarningKind::HalfOpen => {
             "runs on the simulated kernel that watch a waiting thread for 60 s"
         }
-        WarningKind::StaleVote => "simulated nodes that report their votes and logs exactly",
+        WarningKind::StaleVote => {
+            "simulated runs with exact facts and a vote for another node after the first entry"
+        }
         WarningKind::OldTermCommit => {
-            "simulated nodes that report their elections, logs and commits exactly"
+            "simulated runs with exact facts and a leader that commits an entry first"
         }
         WarningKind::OverlappingChange => {
-            "simulated nodes that report their configurations and commits exactly"
+            "simulated runs with exact facts and a membership change after a commit"
         }
-        WarningKind::StuckFollower => "Rust nodes whose leaders and followers report their commits",
+        WarningKind::StuckFollower => {
+            "simulated runs with exact facts and commits of leaders and followers"
+        }
         WarningKind::UnstableLeader => {
             "simulated runs that report elections and stay without faults for 2 s"
         }

@@ -1,16 +1,20 @@
-//! The part of the harness that acts on the facts of the nodes: tells the operator who leads, and waits until members
-//! agree.
+//! The part of the harness that acts on the facts of the nodes: tells the operator who leads, and waits until followers
+//! catch up and members agree.
 
-use super::{ServerRun, SystemHarness, life};
-use crate::processes::operator_protocol::{Order, Status};
+use super::{Progress, ServerRun, SystemHarness, life};
+use crate::processes::operator_protocol::{Order, Stage, Status};
 use schism::group::GroupReport;
 use schism::reference::membership::Group;
 use schism::trace::End;
+use schism::warning::WarningLevel;
 use schism::{Fact, NodeId, Role};
 use std::time::Duration;
 
 /// The time between two looks at the beliefs of the members.
 const POLL: Duration = Duration::from_millis(100);
+/// The longest wait for followers, unless a stuck one fails the check. A protocol that announces a commit only with the
+/// next entry would otherwise spend the whole settle time in each case.
+const FOLLOWER_WAIT: Duration = Duration::from_secs(30);
 
 pub(super) fn record_status(run: &mut ServerRun<'_, '_>, node: NodeId, status: Status) {
     let is_current = life(run.machine(node)) == Some(status.life);
@@ -64,6 +68,26 @@ impl SystemHarness {
                 state.order(Order::Leadership { node: id.0, leader, term: now.term });
             }
         }
+    }
+
+    /// Ends all faults, and lets the followers reach their leader's commit index before any new write can help them.
+    pub(super) fn await_followers(&self, run: &mut ServerRun<'_, '_>) {
+        if !self.options.awaits_followers() || !run.has_exact_programs() {
+            return;
+        }
+        self.run_until(run, Some(Stage::Recover), Progress::Recovered);
+        let limit = match self.options.stuck_followers {
+            WarningLevel::Deny => self.header.timing.settle,
+            _ => self.header.timing.settle.min(FOLLOWER_WAIT),
+        };
+        let nodes = std::mem::take(&mut self.state.borrow_mut().recovered);
+        run.await_followers(&nodes, limit);
+    }
+
+    pub(super) fn note_recovered(&self, nodes: &[u32]) {
+        let state = &mut *self.state.borrow_mut();
+        state.recovered = nodes.iter().copied().map(NodeId).collect();
+        state.progress = Progress::Recovered;
     }
 
     /// Gives the members of a settled cluster the time to settle once more, to agree on who belongs to it.
