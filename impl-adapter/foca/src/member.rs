@@ -212,8 +212,7 @@ impl Node for Member {
     type View = Status;
 
     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
-        // Ignore the library's errors, for example about invalid bytes or an outdated probe: there
-        // is nothing to do about them.
+        // Ignore most errors of the library, for example about an outdated probe: there is nothing to do about them.
         match event {
             Event::Message { from, mut body } => {
                 self.shared.reseed(io.draw((0_u8, from, io.now())));
@@ -221,7 +220,13 @@ impl Node for Member {
                     hooks.alter_incoming(&mut body.0, &self.shared);
                 }
                 self.with_library(io, |library, runtime| {
-                    let _ = library.handle_data(&body.0, runtime);
+                    let result = library.handle_data(&body.0, &mut *runtime);
+                    // Checksums stop corrupt packets, so only a mutant sends malformed ones.
+                    let is_malformed = matches!(result, Err(foca::Error::MalformedPacket));
+                    assert!(
+                        !is_malformed || runtime.hooks.is_some(),
+                        "foca rejects a valid packet as malformed"
+                    );
                 });
             }
             Event::Timer(Timer::Library(timer, generation))

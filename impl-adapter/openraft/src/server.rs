@@ -19,7 +19,7 @@ use schism::fact::NodeSet;
 use schism::history::Outcome;
 use schism::node::Unreliable;
 use schism::spec::kv::PutGet;
-use schism::{Event, Io, Nemesis, Node, NodeId, RequestId, Role, Spec, Time, TimerId};
+use schism::{Event, Fact, Io, Nemesis, Node, NodeId, RequestId, Role, Spec, Time, TimerId};
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,6 +64,8 @@ pub struct Server<C: RaftTypeConfig, M, S: Spec = PutGet> {
     events: Rc<Cell<u64>>,
     /// The running timer and the time at which it fires.
     timer: Option<(TimerId, u64)>,
+    /// For each follower, the term and the index of the last report about its log.
+    reported_matches: BTreeMap<NodeId, (u64, u64)>,
 }
 
 /// The view of a node: what openraft's metrics say.
@@ -153,6 +155,7 @@ where
             tasks,
             events: Rc::default(),
             timer: None,
+            reported_matches: BTreeMap::new(),
         };
         if id == NodeId(1) {
             server.handle_event(io, |server| server.initialize(&names));
@@ -222,8 +225,30 @@ where
         let disk_failed = disk.end_event(has_stopped, io);
         disk.verify();
         drop(disk);
+        if !has_stopped {
+            self.report_matches(io);
+        }
         self.set_timer(io);
         disk_failed
+    }
+
+    /// Reports how far a leader counts each follower's log, if that has changed.
+    fn report_matches(&mut self, io: &mut Io<Self>) {
+        let metrics = self.metrics.borrow();
+        for (name, matched) in metrics.replication.iter().flatten() {
+            let (follower, index) =
+                (self.recorder.node_number(name), Recorder::<C>::index(matched.as_ref()));
+            let report = (metrics.current_term, index);
+            if index > 0 && self.reported_matches.insert(follower, report) != Some(report) {
+                io.record_fact(Fact::Matched { follower, index });
+            }
+        }
+    }
+
+    /// The voters that a request of an administrator asks for.
+    fn wanted_voters(&self, name: &str, argument: u64) -> BTreeSet<C::NodeId> {
+        let own = (name == "voters").then_some(self.recorder.node);
+        NodeSet(argument).iter().chain(own).filter_map(|node| self.recorder.name(node)).collect()
     }
 
     fn set_timer(&mut self, io: &mut Io<Self>) {
@@ -314,11 +339,7 @@ where
     /// Carries out a request of an administrator; see [`with_admin_requests`].
     fn administer(&self, name: &str, argument: u64) {
         let raft = self.raft.clone();
-        let members = NodeSet(argument).iter().filter_map(|node| self.recorder.name(node));
-        let mut members: BTreeSet<C::NodeId> = members.collect();
-        if name == "voters" {
-            members.extend(self.recorder.name(self.recorder.node));
-        }
+        let members = self.wanted_voters(name, argument);
         let name = name.to_owned();
         runtime::spawn(async move {
             // Ignore errors: only a leader can change the members, and only one change at a time.
@@ -471,6 +492,16 @@ where
             self.handle_event(io, |server| server.administer(name, argument));
         }
         is_known
+    }
+
+    fn has_carried_out(&self, name: &str, argument: u64) -> Option<bool> {
+        let metrics = self.metrics.borrow();
+        let halves = metrics.membership_config.membership().get_joint_config();
+        (name == "voters").then(|| halves[..] == [self.wanted_voters(name, argument)])
+    }
+
+    fn answers_reads_as_follower(&self) -> bool {
+        true
     }
 
     fn cluster_view(&self) -> ClusterView {

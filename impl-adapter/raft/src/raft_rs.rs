@@ -117,6 +117,14 @@ impl Node for Server {
         is_known
     }
 
+    fn has_carried_out(&self, name: &str, argument: u64) -> Option<bool> {
+        self.has_result_of(name, argument)
+    }
+
+    fn answers_reads_as_follower(&self) -> bool {
+        true
+    }
+
     fn view(&self) -> Status {
         let raft = &self.raft.raft;
         Status {

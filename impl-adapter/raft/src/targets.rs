@@ -4,8 +4,10 @@
 use crate::Config;
 use crate::mutants::{self, Mutant};
 use crate::raft_rs::{self, Server, membership};
+use schism::availability::{Adversity, Availability, Guarantee};
 use schism::check::Check;
 use schism::judge::Available;
+use schism::warning::{WarningKind, WarningLevel};
 use schism::{Nemesis, check};
 use schism_commands::mutant::register_mutant;
 use schism_commands::{Cli, Scenario, scenarios};
@@ -76,7 +78,10 @@ pub fn register(mut cli: Cli) -> Cli {
     let raft = Config::default();
     for (name, about) in RAFT_TARGETS {
         if let Some(config) = self::raft_config(name, raft) {
-            cli = with_snapshot_model(cli.check(name, about, raft_check(config)), config);
+            cli = with_snapshot_model(
+                cli.check(name, about, with_raft_rules(raft_check(config), config)),
+                config,
+            );
         }
     }
     let compacts = Config { snapshot_every: SNAPSHOT_EVERY, ..raft };
@@ -89,11 +94,27 @@ pub fn register(mut cli: Cli) -> Cli {
         ("raft-rs-all", "raft-rs-grows with low limits and asynchronous disk writes", all),
     ];
     for (name, about, config) in clusters {
-        cli = cli.check(name, about, membership_change_check(config));
+        cli = cli.check(name, about, with_raft_rules(membership_change_check(config), config));
         cli =
             with_snapshot_model(cli.modelled(Coverage::CHANGES).modelled(Coverage::JOINT), config);
     }
     cli
+}
+
+/// Denies what only protocols other than Raft may do.
+fn with_raft_rules(check: Check<Server>, config: Config) -> Check<Server> {
+    let has_changes = config.initial_voters.is_some();
+    let kinds = WarningKind::ALL.iter().copied().filter(|kind| kind.is_about_protocol());
+    let kinds = kinds.filter(|kind| has_changes || *kind != WarningKind::OverlappingChange);
+    let check = kinds.fold(check, |check, kind| check.warning(kind, WarningLevel::Deny));
+    if !config.low_limits || has_changes {
+        return check;
+    }
+    // These are the promises of pre-vote and check-quorum. They make each case longer, so only one cluster claims them.
+    let claim = Availability::majority_within(config.tick * config.election_ticks * 20);
+    check.availability(
+        claim.despite(Adversity::Returns).with(Guarantee::EachNode).with(Guarantee::OneLeader),
+    )
 }
 
 /// Adds the mutants of raft-rs to a command line.

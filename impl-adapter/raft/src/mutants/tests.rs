@@ -11,6 +11,7 @@ use schism::saved_failure::SavedFailure;
 use schism::simulator::{Boot, Recording, execute};
 use schism::spec::map::Op;
 use schism::verdict::{Failure, Verdict};
+use schism::warning::WarningKind;
 use schism::{Schedule, check};
 use schism_protocols::Raft;
 
@@ -71,6 +72,27 @@ fn the_correct_adapter_passes_the_schedules_of_all_mutants() {
         let shown =
             failures_of(&parse(mutant.info.known_schedule), &boot(mutant.correct_config()), true);
         assert_eq!(shown, [], "{}", mutant.info.id);
+    }
+}
+
+#[test]
+fn protocol_warnings_notice_planted_bugs_and_not_the_correct_adapter() {
+    let warnings = |mutant: &Mutant, boot: Boot<'_, Server>| -> Vec<WarningKind> {
+        let trace = execute(&parse(mutant.info.known_schedule), boot, Recording::default());
+        trace.remarks.warnings.iter().map(|warning| warning.kind).collect()
+    };
+    for (id, kind) in [
+        ("PM12", WarningKind::StaleVote),
+        ("SM18", WarningKind::OldTermCommit),
+        ("SM08", WarningKind::OverlappingChange),
+        ("SM19", WarningKind::StuckFollower),
+    ] {
+        let mutant = find(id).expect("it is listed");
+        let raised = warnings(mutant, &mutant.boot(Config::default()));
+        assert!(raised.contains(&kind), "{id}: {raised:?}");
+    }
+    for mutant in all() {
+        assert_eq!(warnings(mutant, &boot(mutant.correct_config())), [], "{}", mutant.info.id);
     }
 }
 

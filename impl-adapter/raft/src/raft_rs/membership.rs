@@ -52,6 +52,35 @@ impl Server {
         true
     }
 
+    /// See [`Node::has_carried_out`](schism::Node::has_carried_out).
+    pub(super) fn has_result_of(&self, name: &str, argument: u64) -> Option<bool> {
+        let (raft, nodes) = (&self.raft.raft, self.reported_matches.len() as u64);
+        let state = raft.prs().conf().to_conf_state();
+        let is_joint = !state.voters_outgoing.is_empty();
+        if name == "transfer" {
+            let target = node_argument(argument, nodes);
+            return (state.voters.contains(&target) && !is_joint)
+                .then_some(raft.leader_id == target);
+        }
+        let change = membership_change(name, argument, &state, nodes)?;
+        if name == "leave-joint" || state.auto_leave {
+            return Some(!is_joint);
+        }
+        let has_result = |single: &ConfChangeSingle| {
+            let (votes, learns) =
+                (state.voters.contains(&single.node_id), state.learners.contains(&single.node_id));
+            match single.change_type {
+                ConfChangeType::AddNode => votes,
+                ConfChangeType::AddLearnerNode => learns,
+                ConfChangeType::RemoveNode => !votes && !learns,
+            }
+        };
+        // The library refuses to remove the last voter, and any change in a joint configuration.
+        let removes_last_voter = matches!(change.changes.as_slice(),
+            [only] if only.change_type != ConfChangeType::AddNode && state.voters == [only.node_id]);
+        (!is_joint && !removes_last_voter).then(|| change.changes.iter().all(has_result))
+    }
+
     /// Applies a committed membership change.
     #[cold]
     pub(super) fn apply_membership_change(&mut self, entry: &Entry, io: &mut Io<Self>) {
