@@ -37,6 +37,8 @@ class Library:
     files: str
     # They share the time of a mutant equally.
     targets: str
+    # Whether it stays out of the halves, so that no rule is ever tuned on it.
+    is_untuned: bool = False
 
 
 LIBRARIES: list[Library] = [
@@ -45,9 +47,17 @@ LIBRARIES: list[Library] = [
         "0.7.0",
         "raft.rs raft_log.rs log_unstable.rs raw_node.rs read_only.rs tracker.rs tracker/progress.rs "
         "tracker/inflights.rs quorum/majority.rs quorum/joint.rs confchange/changer.rs confchange/restore.rs",
-        "raft-rs-all raft-rs-compacts raft-rs-plain",
+        "raft-rs-all raft-rs-compacts raft-rs-plain raft-rs-tight",
     ),
     Library("foca", "2.0.0", "lib.rs member.rs probe.rs broadcast.rs", "foca foca-grows"),
+    Library(
+        "omnipaxos",
+        "0.2.4",
+        "ballot_leader_election.rs sequence_paxos/mod.rs sequence_paxos/leader.rs sequence_paxos/follower.rs "
+        "storage/internal_storage.rs util.rs",
+        "omnipaxos",
+        is_untuned=True,
+    ),
 ]
 
 
@@ -76,7 +86,7 @@ def build(options: list[str]) -> None:
         listing += cargo("run", "--locked", "--quiet", "--package=schism-mutation", str(copy), *library.files.split())
     (COPIES / "mutants.tsv").write_text(listing)
     paths = json.dumps([str(COPIES / library.name) for library in LIBRARIES])
-    packages = ["--package=schism-cli", "--package=schism-features"]
+    packages = ["--package=schism-cli", "--package=schism-features", "--features=schism-cli/omnipaxos"]
     messages = cargo("build", "--locked", "--message-format=json-render-diagnostics", f"--config=paths={paths}",
                      *packages, "--bin=schism", *options)
     [binary] = [it["executable"] for it in map(json.loads, messages.splitlines()) if it.get("executable")]
@@ -138,11 +148,16 @@ def measure(mutant: str, reached: dict[str, set[str]], seconds: float) -> tuple[
     return outcome, rule, used
 
 
-def sample(size: int, half: str | None) -> list[str]:
-    """The mutants with the lowest hashes. Those at even positions are for tuning, and the others are held out."""
+def sample(size: int, part: str | None) -> list[str]:
+    """The mutants with the lowest hashes. Those at even positions are for tuning, and the others are held out. The
+    untuned library has a sample of its own, with a third of the size."""
+    libraries = [it.name for it in LIBRARIES if it.is_untuned == (part == "untuned")]
     names = [line.partition("\t")[0] for line in (COPIES / "mutants.tsv").read_text().splitlines()]
+    names = [name for name in names if name.partition("/")[0] in libraries]
     chosen = sorted(names, key=lambda name: hashlib.sha256(name.encode()).digest())[:size]
-    return sorted(chosen if half is None else chosen[half == "held-out"::2])
+    if part == "untuned":
+        return sorted(chosen[:size // 3])
+    return sorted(chosen if part is None else chosen[part == "held-out"::2])
 
 
 def print_figures(outcomes: dict[str, str]) -> None:
@@ -163,7 +178,7 @@ def print_figures(outcomes: dict[str, str]) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--sample", type=int, default=300, help="number of mutants")
-    parser.add_argument("--half", choices=["tuning", "held-out"], help="measure only this half of the sample")
+    parser.add_argument("--part", choices=["tuning", "held-out", "untuned"], help="one half, or the third library")
     parser.add_argument("--seconds", type=float, default=10, help="CPU seconds for each mutant")
     parser.add_argument("--profile", default="release", help="Cargo's profile")
     parser.add_argument("--no-build", action="store_true", help="use the last build")
@@ -171,7 +186,7 @@ def main() -> None:
     options = parser.parse_args()
     if not options.no_build:
         build([f"--profile={options.profile}"])
-    chosen, outcomes = options.mutants or sample(options.sample, options.half), {}
+    chosen, outcomes = options.mutants or sample(options.sample, options.part), {}
     known = {line.partition("\t")[0] for line in (COPIES / "mutants.tsv").read_text().splitlines()}
     if unknown := sorted(set(chosen) - known):
         sys.exit(f"error: {COPIES / 'mutants.tsv'} does not list {unknown[0]}")

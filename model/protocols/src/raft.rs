@@ -195,7 +195,7 @@ impl Model for Raft {
             VoteNeverChanges LeaderOnlyAppends LogsMatch LeaderIsComplete CommitNeedsQuorum
             DurableEntriesStay CommitNeverGoesBack OnlyCommittedIsApplied AppliedInOrder
             OneEntryAtAnIndex ExecutedOnce NoAcknowledgedWriteIsLost
-            ElectionNeedsQuorum OneConfiguration QuorumsIntersect SnapshotIsApplied);
+            ElectionNeedsQuorum OneConfiguration QuorumsIntersect SnapshotIsApplied TermsNeverFall);
         properties.push(Property::sometimes("a leader is elected", |_, state: &State| {
             state.servers.iter().any(|server| server.role == Role::Leader)
         }));

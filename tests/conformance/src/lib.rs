@@ -11,4 +11,5 @@ pub mod client;
 pub mod judge;
 pub mod replica;
 pub mod server;
+pub mod story;
 pub mod test_commands;

@@ -3,6 +3,7 @@
 //! Node 1 is the primary, and the others forward all requests to it. It syncs a write before it responds, and then
 //! sends the write to each peer until that peer acknowledges it. Without switches, the store is linearizable.
 
+use crate::story::{LogFact, Story};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,6 +12,8 @@ use std::time::Duration;
 pub const NODES: u32 = 3;
 /// The interval of [`Input::Tick`].
 pub const TICK: Duration = Duration::from_millis(250);
+/// The uptime of node 1 at which a [`Story`] begins.
+pub const STORY_START: Duration = Duration::from_secs(2);
 
 /// A deviation from the plain store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -21,6 +24,10 @@ pub enum Switch {
     ManyWriters,
     /// Replication begins 10 s after a write.
     Lags,
+    /// No replica shows the key `k1` in its first 150 s.
+    HidesKey,
+    /// After [`STORY_START`], the replicas report these facts.
+    Reports(Story),
     /// A restarted replica refuses all requests for 5 s.
     StartsSlowly,
     /// Followers redirect clients instead of forwarding their requests.
@@ -86,6 +93,10 @@ pub enum Switch {
     Floods,
     /// A background thread of a restarted replica panics.
     ThreadPanics,
+    /// A replica ignores its administrator.
+    IgnoresAdministrator,
+    /// Followers ignore reads, although they promise to answer them.
+    FollowersIgnoreReads,
 }
 
 /// The effect of a request on its key.
@@ -149,6 +160,8 @@ pub enum Message {
     Forward(u64, usize, Request),
     /// The response to [`Message::Forward`], with the same numbers.
     Reply(u64, usize, Response),
+    /// The receiver reports the fact at this position of the [`Story`].
+    Report(usize),
 }
 
 /// An event at a replica.
@@ -175,6 +188,8 @@ pub enum Effect {
     Respond(usize, Response),
     /// Reports that the replica leads this group in this term.
     Elected(Option<&'static str>, u64),
+    /// Reports this fact.
+    Report(LogFact),
     /// Crashes the replica.
     Crash,
 }
@@ -209,6 +224,9 @@ impl Replica {
             replica.replicate(version);
         }
 
+        if replica.story().is_some() {
+            replica.effects.push(Effect::Report(LogFact::Start));
+        }
         let groups: &[_] =
             if replica.has(Switch::TwoGroups) { &[Some("odd"), Some("even")] } else { &[None] };
         if let Some(group) = groups.get(id as usize - 1) {
@@ -233,10 +251,29 @@ impl Replica {
         self.incarnation > 1 && self.has(switch)
     }
 
+    fn story(&self) -> Option<Story> {
+        self.switches
+            .iter()
+            .find_map(|it| if let Switch::Reports(story) = it { Some(*story) } else { None })
+    }
+
+    /// Reports the facts of this replica from a position on, and then passes the turn to the next replica.
+    fn report_story(&mut self, first: usize) {
+        let facts = self.story().map(Story::facts).unwrap_or_default();
+        for (position, (node, fact)) in facts.into_iter().enumerate().skip(first) {
+            if node != self.id {
+                return self.effects.push(Effect::Send(node, Message::Report(position)));
+            }
+            self.effects.push(Effect::Report(fact));
+        }
+    }
+
     /// Handles an event, and extends [`Replica::effects`].
     pub fn handle(&mut self, input: Input) {
         match input {
             _ if self.has_after_restart(Switch::Hangs) => {}
+            Input::Request(_, Request(_, Access::Read))
+                if self.id > 1 && self.has(Switch::FollowersIgnoreReads) => {}
             Input::Request(id, request) => self.route(id, request),
             Input::Message(from, message) => self.receive(from, &message),
             Input::Tick => self.tick(),
@@ -281,11 +318,15 @@ impl Replica {
                 self.effects.push(Effect::Respond(id, response));
             }
             Message::Reply(..) => {}
+            Message::Report(position) => self.report_story(position),
         }
     }
 
     fn tick(&mut self) {
         self.uptime += TICK;
+        if self.id == 1 && self.uptime == STORY_START {
+            self.report_story(0);
+        }
         // Only the latest due version of a key is sent.
         let mut latest = BTreeMap::new();
         for ((peer, version), due) in self.unacknowledged.clone() {
@@ -338,6 +379,11 @@ impl Replica {
         let value = match access {
             Access::Read if self.has_after_restart(Switch::CorruptsValues) => {
                 return Response::Value(old.map(|value| value + 77_777));
+            }
+            Access::Read
+                if key == 1 && self.has(Switch::HidesKey) && self.uptime.as_secs() < 150 =>
+            {
+                return Response::Value(None);
             }
             Access::Read => return Response::Value(old),
             Access::Put(value) => value,

@@ -1,7 +1,7 @@
 //! Hosts a replica on tokio, with real sockets and files. Clients speak the protocol of Redis.
 
 use crate::replica::{Access, Effect, Input, Replica, Request, Response, Switch, TICK};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::env;
 use std::fs::{self, File};
 use std::io::{Error, Result, Write};
@@ -56,6 +56,7 @@ pub async fn serve(id: u32, clients: &str, peers: &str, members: &str) -> Result
                 // The client may be gone.
                 Effect::Respond(id, response) => _ = waiting[id].send(response),
                 Effect::Elected(group, term) => report_election(group, term)?,
+                Effect::Report(fact) => fact.to_json().iter().try_for_each(report_fact)?,
                 Effect::Crash => std::process::abort(),
             }
         }
@@ -166,6 +167,10 @@ fn report_election(group: Option<&str>, term: u64) -> Result<()> {
     if let Some(group) = group {
         fact["group"] = group.into();
     }
+    report_fact(&fact)
+}
+
+fn report_fact(fact: &Value) -> Result<()> {
     let path = env::var("SCHISM_FACTS").map_err(Error::other)?;
     File::options().create(true).append(true).open(path)?.write_all(format!("{fact}\n").as_bytes())
 }

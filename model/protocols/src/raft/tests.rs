@@ -6,6 +6,7 @@ use stateright::Model;
 use super::{Action, Bounds, Bug, Raft, Rules, State};
 use crate::fact::{Fact, FactRecord};
 use crate::id::NodeId;
+use crate::reference::log_checker::departures::{Departure, find_departures};
 use crate::reference::packed::BitPack;
 use crate::reference::{Clause, FastLogChecker};
 use crate::seed::Seed;
@@ -77,6 +78,70 @@ fn walk(raft: &Raft, seed: Seed, steps: u32) -> Option<Clause> {
         state = next;
     }
     None
+}
+
+/// The facts of random steps, with what each leader believes about its followers.
+fn facts_of_walk(raft: &Raft, seed: Seed) -> Vec<FactRecord> {
+    let (mut draws, mut state) = (seed.draws(), raft.init_states()[0]);
+    let (mut records, mut incarnations) = (Vec::new(), vec![0; state.servers.len()]);
+    let record = |at, who, incarnation, fact| FactRecord {
+        time: Time::millis(at),
+        order: at,
+        node: NodeId::from_index(who),
+        incarnation,
+        fact,
+    };
+    for (who, server) in state.servers.iter().enumerate() {
+        records.push(record(0, who, 0, Fact::Booted { applied: 0, log_last: 0 }));
+        let config = raft.voters(server).to_config();
+        records.push(record(0, who, 0, Fact::Configured { index: 0, config }));
+    }
+    for at in 1..=200 {
+        let mut actions = Vec::new();
+        raft.actions(&state, &mut actions);
+        let Some(&action) = draws.pick(&actions) else { break };
+        let who = action.for_drawing().0.map_or(0, usize::from);
+        incarnations[who] += u32::from(matches!(action, Action::Restart(_)));
+        let (next, facts, _) = raft.step(&state, action);
+        let counted =
+            next.servers[who].matched.into_iter().enumerate().filter(|(_, index)| *index > 0);
+        let matches = counted.map(|(other, index)| Fact::Matched {
+            follower: NodeId::from_index(other),
+            index: index.into(),
+        });
+        let facts = facts.iter().copied().chain(matches);
+        records.extend(facts.map(|fact| record(at, who, incarnations[who], fact)));
+        state = next;
+    }
+    records
+}
+
+/// These rules need the history of a run, which the states of the exhaustive search do not keep.
+#[test]
+fn random_runs_of_raft_raise_no_warning_and_count_only_stored_entries() {
+    let bounds = Bounds {
+        terms: 4,
+        requests: 3,
+        messages: 3,
+        restarts: 2,
+        snapshots: 1,
+        changes: 2,
+        ..Bounds::PLAIN
+    };
+    let (raft, mut checked, mut has_matches) = (Raft::with_bounds(bounds), Vec::new(), false);
+    for seed in 0..1_000 {
+        let facts = facts_of_walk(&raft, Seed(seed));
+        let mut checker = FastLogChecker::new(bounds.nodes.into());
+        assert!(facts.iter().all(|fact| checker.check_fact(fact).is_ok()), "seed {seed}");
+        has_matches |= facts.iter().any(|it| matches!(it.fact, Fact::Matched { .. }));
+        let departures = find_departures(FastLogChecker::new(bounds.nodes.into()), &facts);
+        let found: Vec<Departure> = departures.found.into_iter().map(|(_, it)| it).collect();
+        assert_eq!(found, [], "seed {seed}");
+        checked.extend(departures.checked);
+    }
+    checked.sort_unstable();
+    checked.dedup();
+    assert!(has_matches && checked.len() == 3, "{checked:?}");
 }
 
 /// The clauses that random runs broke, without a bug and with each of them.

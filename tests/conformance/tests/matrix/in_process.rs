@@ -2,6 +2,7 @@
 
 use super::{Mode, Outcome, Row, Way};
 use schism::check::{Check, CheckVerdict, Cluster, RunVerdict};
+use schism::fact::Entry;
 use schism::fault::Target;
 use schism::schedule::{Action, When};
 use schism::spec::{kv, workload};
@@ -10,6 +11,7 @@ use schism::{Event, Fact, Io, Node, NodeId, RequestId, Spec};
 use schism_conformance::replica::{
     Effect, Input, Message, NODES, Replica, Request, Response, Switch, TICK,
 };
+use schism_conformance::story::LogFact;
 use schism_conformance::{client, server};
 use schism_tokio::{ClientError, Host, Setup};
 use serde::{Serialize, de::DeserializeOwned};
@@ -42,13 +44,15 @@ impl StoreSpec for workload::Counter {
 struct Store<S: Spec> {
     replica: Replica,
     requests: Vec<(RequestId, S::Op)>,
+    /// The argument of the last `configure` that it has carried out.
+    setting: u64,
 }
 
 impl<S: StoreSpec> Store<S> {
     fn boot(switches: &[Switch], io: &mut Io<Self>) -> Self {
         io.every(TICK, ());
         let replica = Replica::recover(io.id().0, switches.to_vec(), io.disk().read("data"));
-        let mut store = Store { replica, requests: Vec::new() };
+        let mut store = Store { replica, requests: Vec::new(), setting: 0 };
         store.apply_effects(io);
         store
     }
@@ -68,9 +72,24 @@ impl<S: StoreSpec> Store<S> {
                 Effect::Elected(Some(group), term) => {
                     io.group(group).record_fact(Fact::Elected { term });
                 }
+                Effect::Report(fact) => io.record_fact(to_fact(fact)),
                 Effect::Crash => panic!("the replica crashes"),
             }
         }
+    }
+}
+
+fn to_fact(fact: LogFact) -> Fact {
+    match fact {
+        LogFact::Start => Fact::Booted { applied: 0, log_last: 0 },
+        LogFact::Vote(term, node) => Fact::Term { term, vote: Some(NodeId(node)) },
+        LogFact::Lead(term) => Fact::Elected { term },
+        LogFact::Append(index, term) => {
+            Fact::Appended { index, entry: Entry { term, digest: 0, request: None } }
+        }
+        LogFact::Commit(index) => Fact::Committed { index },
+        LogFact::Match(node, index) => Fact::Matched { follower: NodeId(node), index },
+        LogFact::Change(index) => Fact::ChangeProposed { index },
     }
 }
 
@@ -95,6 +114,21 @@ impl<S: StoreSpec> Node for Store<S> {
     }
 
     fn view(&self) {}
+
+    fn disturb(&mut self, name: &str, argument: u64, _: &mut Io<Self>) -> bool {
+        if name == "configure" && !self.replica.has(Switch::IgnoresAdministrator) {
+            self.setting = argument;
+        }
+        name == "configure"
+    }
+
+    fn has_carried_out(&self, name: &str, argument: u64) -> Option<bool> {
+        (name == "configure").then_some(self.setting == argument)
+    }
+
+    fn answers_reads_as_follower(&self) -> bool {
+        !self.replica.has(Switch::Redirects)
+    }
 }
 
 async fn serve(host: Host) -> std::io::Result<()> {

@@ -4,6 +4,7 @@ use super::{Mode, Way, assert_cells};
 use Expected::{Failure, Pass, Unchecked, Unknown, Warning};
 use schism::warning::WarningKind;
 use schism_conformance::replica::Switch::{self, *};
+use schism_conformance::story::Story;
 use schism_test_scale::by_scale;
 
 /// A verdict. The report must contain one of the texts that `|` separates.
@@ -155,6 +156,41 @@ const REPEATED_PAUSE: Row = Row {
     ..PROCESS
 };
 
+/// The steps last until the story is over.
+const STORY: Row = Row { steps: "c0 -> n1 put k1 1; @+5s c0 -> n1 get k1", ..PLAIN };
+const EXACT_STORY: Row = Row { unchecked: &[(Way::RealTime, "real time")], ..STORY };
+
+const fn story_with_warning(kind: WarningKind) -> Row {
+    Row { denies: Some(kind), unchecked: &[(Way::RealTime, "the denied warning")], ..STORY }
+}
+
+/// Only a Rust node can make these promises.
+const RUST_NODE: Row = Row {
+    impossible: &[
+        Way::Tokio,
+        Way::BuiltInClient,
+        Way::ClientCommand,
+        Way::Judge,
+        Way::Tests,
+        Way::SecondRole,
+        Way::Container,
+        Way::RealTime,
+    ],
+    ..PLAIN
+};
+const ADMIN_REQUEST: Row = Row {
+    survives: "crashes disturb:configure:1..9 down:1",
+    steps: "c0 -> n1 put k1 1; disturb n1 configure 7; c0 -> n1 get k1; crash n1",
+    ..RUST_NODE
+};
+/// The tests have a limit of their own, and real time would take minutes.
+const LONG_WAIT: Row = Row {
+    settle_seconds: 400,
+    steps: "c0 -> n1 put k1 1; c0 -> n1 get k2",
+    impossible: &[Way::Tests, Way::RealTime],
+    ..ASYNCHRONOUS
+};
+
 const UNREACHED: &str = "reached no service";
 /// The operations of a client are evidence of their own, so those ways pass and name the test.
 const WITH_TESTS: Row = Row {
@@ -215,11 +251,14 @@ rows! {
     synced: "synced writes and a power loss", [], POWER_LOSS => Pass;
     stops: "a graceful stop", [], STOP => Pass;
     lag: "replicas lag by 10 s", [LocalReads, Lags], Row { settle_seconds: 15, ..ASYNCHRONOUS } => Pass;
+    hidden_key: "one key lags by 150 s at all replicas", [HidesKey], LONG_WAIT => Pass;
     slow_start: "a restart takes 5 s", [StartsSlowly], Row { settle_seconds: 15, ..PLAIN } => Pass;
     redirects: "followers redirect clients", [Redirects], PLAIN => Pass;
     many_writers: "concurrent writers", [ManyWriters], CONFLICT => Pass;
     two_groups: "two replication groups", [TwoGroups], PLAIN => Pass;
     available: "available while a node is down", [ManyWriters], NODE_AWAY => Pass;
+    sound_log: "a sound replicated log", [Reports(Story::Sound)], STORY => Pass;
+    repeated_request: "a crash undoes a request of the administrator", [], ADMIN_REQUEST => Pass;
     harmless_errors: "harmless errors in the log", [LogsErrors], PROCESS => Pass;
     children_end: "child processes fail or are killed", [ChildrenEnd], PROCESS => Pass;
 
@@ -248,6 +287,21 @@ rows! {
     two_leaders: "two leaders in a term", [SecondLeader], FOLLOWER_CRASH => Failure("two leaders");
     two_leaders_in_group: "two leaders in the second group", [TwoGroups, SecondLeader], FOLLOWER_CRASH
         => Failure("two leaders");
+    falling_terms: "the terms in a log fall", [Reports(Story::FallingTerms)], EXACT_STORY => Failure("never fall|lower term");
+    unstored_match: "a leader counts an entry that its follower lacks", [Reports(Story::UnstoredMatch)], EXACT_STORY
+        => Failure("has never made it durable");
+    stale_vote: "a vote for an older log (denied)", [Reports(Story::StaleVote)],
+        story_with_warning(WarningKind::StaleVote) => Failure("stale-vote");
+    old_term_commit: "a leader commits an earlier term (denied)", [Reports(Story::OldTermCommit)],
+        story_with_warning(WarningKind::OldTermCommit) => Failure("old-term-commit");
+    overlapping_changes: "membership changes overlap (denied)", [Reports(Story::OverlappingChanges)],
+        story_with_warning(WarningKind::OverlappingChange) => Failure("overlapping-change");
+    stuck_follower: "a follower never learns of a commit (denied)", [Reports(Story::StuckFollower)],
+        story_with_warning(WarningKind::StuckFollower) => Failure("stuck-follower");
+    unstable_leader: "elections without a fault (denied)", [Reports(Story::RepeatedElections)],
+        story_with_warning(WarningKind::UnstableLeader) => Failure("unstable-leader");
+    ignored_request: "the administrator is ignored", [IgnoresAdministrator], ADMIN_REQUEST => Failure("never carried out");
+    ignored_reads: "followers ignore reads", [FollowersIgnoreReads], RUST_NODE => Failure("does not serve");
     crash_in_recovery: "a crash during recovery", [CrashesInRecovery], FOLLOWER_CRASH => CRASH;
     late_crash: "a crash 15 s after a restart", [CrashesLate],
         Row { unchecked: &[(Way::RealTime, "idle")], ..FOLLOWER_CRASH } => CRASH;
