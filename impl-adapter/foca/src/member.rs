@@ -181,7 +181,9 @@ impl Member {
             }
             Broadcast(value) => {
                 let queued = self.with_library(io, |library, _| {
-                    let _ = library.add_broadcast(&value.to_le_bytes());
+                    library
+                        .add_broadcast(&value.to_le_bytes())
+                        .expect("eight bytes are a valid broadcast");
                 });
                 if queued { io.ok(request, Ret::Done) } else { io.refused(request) }
             }

@@ -70,6 +70,11 @@ impl<'a, N: Node> Simulator<'a, N> {
         else {
             return None;
         };
+        // Shrinking may have left the range of arguments that the node has to accept.
+        let declared = self.schedule.claim.disturbances().iter().find(|it| it.name == *name);
+        if declared.is_some_and(|it| !it.arguments.contains(argument)) {
+            return None;
+        }
         let leader = self.leaders().max_by_key(|(_, term)| *term).map_or(NodeId(1), |(id, _)| id);
         let node = self.processes[leader.index()].node.as_ref()?;
         (node.has_carried_out(name, *argument) == Some(false)).then_some((leader, name, *argument))

@@ -369,7 +369,8 @@ impl<N: Node> Ending<N> {
     /// Waits until the followers have reached the commit index of their leader, at most for the settle time.
     fn catch_up(&mut self, cluster: Cluster<'_, N>, now: Time) -> Option<Task<Op<N>>> {
         let trace = cluster.record_so_far();
-        if self.rules.awaits_commits && self.commits.has_lag(trace, &cluster.readers()) {
+        let is_early = now < CommitProgress::early_end(self.began, self.rules.settle);
+        if self.rules.awaits_commits && self.commits.has_lag(trace, &cluster.readers(), is_early) {
             if now < self.deadline() && trace.counts.events < EVENTS_MAX {
                 self.back_off(now, self.deadline());
                 return None;

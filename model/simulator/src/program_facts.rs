@@ -38,12 +38,13 @@ impl<N: Node> Run<'_, '_, N> {
     /// has not after the time `limit`.
     pub fn await_followers(&mut self, nodes: &[NodeId], limit: Duration) {
         let (mut progress, deadline) = (CommitProgress::default(), self.now() + limit);
-        while !self.is_over() && progress.has_lag(self.trace(), nodes) {
+        let early_end = CommitProgress::early_end(self.now(), limit);
+        while !self.is_over() && progress.has_lag(self.trace(), nodes, self.now() < early_end) {
             if self.now() >= deadline {
                 progress.warn(deadline, limit);
                 break;
             }
-            self.wait(deadline);
+            self.wait(if self.now() < early_end { early_end } else { deadline });
         }
         progress.add_findings(&mut self.0.trace.remarks);
     }

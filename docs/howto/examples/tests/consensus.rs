@@ -231,6 +231,10 @@ impl Node for Server {
         is_proposed
     }
 
+    fn has_carried_out(&self, name: &str, node_id: u64) -> Option<bool> {
+        Some(self.raft.raft.prs().conf().voters().contains(node_id) == (name == "add"))
+    }
+
     fn view(&self) -> (usize, bool) {
         (self.raft.raft.prs().conf().voters().ids().len(), self.raft.store().0.base().index > 0)
     }

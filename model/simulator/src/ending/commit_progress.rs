@@ -10,12 +10,19 @@ use schism_properties::judge::convergence::format_settle_time;
 use schism_recording::trace::{Remarks, Trace};
 use std::time::Duration;
 
+/// A new leader gets one part in this many of the wait to report what was committed before its term.
+const NEW_LEADER_PARTS: u32 = 10;
+
 #[derive(Clone, Copy, Default)]
 struct Replica {
     /// The highest index that it has known to be committed. It need not report that again after a restart.
     commit: u64,
     /// The last commit index that it has reported in its current incarnation.
     current_commit: u64,
+    /// The highest index that it has ever applied.
+    applied: u64,
+    /// The highest index that it has applied or committed in its current incarnation, if it has reported its start.
+    regained: Option<u64>,
     incarnation: u32,
     /// The term that it leads; 0 for none.
     leads: u64,
@@ -23,6 +30,17 @@ struct Replica {
     is_exact_program: bool,
     /// The voters of the last configuration that it has reported.
     voters: Option<NodeSet>,
+}
+
+impl Replica {
+    /// The index up to which it has the committed log. After a restart, it must first apply its entries again.
+    fn progress(self) -> u64 {
+        self.regained.filter(|index| *index < self.applied).unwrap_or(self.commit)
+    }
+
+    fn regain(&mut self, index: u64) {
+        self.regained = self.regained.map(|earlier| earlier.max(index));
+    }
 }
 
 #[derive(Default)]
@@ -41,7 +59,7 @@ struct Log {
 struct Lag {
     node: NodeId,
     commit: u64,
-    /// The leader and its commit index; `None` while no voter leads.
+    /// The leader and its commit index; `None` while no voter leads, or a new leader may still learn of commits.
     leader: Option<(NodeId, u64)>,
 }
 
@@ -54,6 +72,7 @@ impl Log {
             if replica.incarnation != record.incarnation {
                 *replica = Replica {
                     commit: replica.commit,
+                    applied: replica.applied,
                     is_exact_program: replica.is_exact_program,
                     incarnation: record.incarnation,
                     ..Replica::default()
@@ -63,18 +82,28 @@ impl Log {
                 Fact::Program { accuracy, is_replaced } => {
                     self.has_programs = true;
                     replica.is_exact_program = accuracy == Accuracy::Exact;
-                    replica.commit = if is_replaced { 0 } else { replica.commit };
+                    if is_replaced {
+                        (replica.commit, replica.applied) = (0, 0);
+                    }
                 }
                 Fact::Configured { config, .. } => {
                     replica.voters = Some(NodeSet(config.voters.0 | config.outgoing.0));
                 }
-                Fact::Booted { applied, .. } => replica.commit = replica.commit.max(applied),
+                Fact::Booted { applied, .. } => {
+                    replica.commit = replica.commit.max(applied);
+                    replica.regained = replica.regained.max(Some(applied));
+                }
+                Fact::Applied { index, .. } => {
+                    replica.applied = replica.applied.max(index);
+                    replica.regain(index);
+                }
                 Fact::Term { term, .. } if term > replica.leads => replica.leads = 0,
                 Fact::Elected { term } => {
                     (replica.leads, self.last_election) = (term, self.last_election.max(term));
                 }
                 Fact::Committed { index } => {
                     (replica.commit, replica.current_commit) = (replica.commit.max(index), index);
+                    replica.regain(index);
                     self.has_follower_commits |= replica.leads == 0;
                 }
                 _ => {}
@@ -87,22 +116,36 @@ impl Log {
         self.has_follower_commits && self.last_election > 0 && is_reliable
     }
 
-    /// Without a leader, the next one is likely to commit what any voter has committed.
-    fn find_lag(&self, voters: impl Iterator<Item = NodeId> + Clone) -> Option<Lag> {
-        let voters =
-            voters.map(|node| (node, self.replicas.get(node.index()).copied().unwrap_or_default()));
-        let leader = voters.clone().find(|(_, it)| it.leads == self.last_election);
-        // The caller does not know which programs vote, and a line of a log may be missing.
-        let known_voters = leader.and_then(|(_, it)| it.voters);
-        let voters = voters.filter(|(node, it)| {
-            !self.has_programs
-                || it.is_exact_program && known_voters.is_none_or(|known| known.contains(*node))
-        });
-        let leader = leader.map(|(node, it)| (node, it.current_commit));
-        let goal =
-            leader.map(|(_, commit)| commit).or(voters.clone().map(|(_, it)| it.commit).max())?;
-        let (node, replica) = voters.into_iter().find(|(_, it)| it.commit < goal)?;
-        self.shows_lag().then_some(Lag { node, commit: replica.commit, leader })
+    /// The given nodes and their state, and the leader among them. The caller does not know which programs vote, so
+    /// the leader's configuration decides that.
+    fn voters(
+        &self,
+        nodes: impl Iterator<Item = NodeId>,
+    ) -> (Vec<(NodeId, Replica)>, Option<(NodeId, u64)>) {
+        let state = |node: NodeId| self.replicas.get(node.index()).copied().unwrap_or_default();
+        let mut voters = Vec::from_iter(nodes.map(|node| (node, state(node))));
+        let leader = voters.iter().copied().find(|(_, it)| it.leads == self.last_election);
+        if let Some(known) = leader.and_then(|(_, it)| it.voters).filter(|_| self.has_programs) {
+            voters.retain(|(node, _)| known.contains(*node));
+        }
+        (voters, leader.map(|(node, it)| (node, it.current_commit)))
+    }
+
+    /// Whether the facts show the progress of a replica. A line of a log may be missing.
+    const fn is_visible(&self, replica: Replica) -> bool {
+        !self.has_programs || replica.is_exact_program
+    }
+
+    /// Without a leader, the next one is likely to commit what any voter has committed. So is a new leader, if
+    /// `is_early`.
+    fn find_lag(&self, nodes: impl Iterator<Item = NodeId>, is_early: bool) -> Option<Lag> {
+        let (mut voters, leader) = self.voters(nodes);
+        voters.retain(|(_, it)| self.is_visible(*it));
+        let highest = voters.iter().map(|(_, it)| it.commit).max()?;
+        let leader = leader.filter(|(_, commit)| !is_early || *commit >= highest);
+        let goal = leader.map_or(highest, |(_, commit)| commit);
+        let (node, replica) = voters.into_iter().find(|(_, it)| it.progress() < goal)?;
+        self.shows_lag().then_some(Lag { node, commit: replica.progress(), leader })
     }
 }
 
@@ -112,22 +155,41 @@ pub(crate) struct CommitProgress {
     logs: Vec<Log>,
     /// The lags that were found last, each with the name of its group.
     lags: Vec<(Lag, Option<&'static str>)>,
+    /// Whether the facts do not show the progress of some voter.
+    has_hidden_voter: bool,
     warning: Option<Warning>,
 }
 
 impl CommitProgress {
-    /// Whether a voter lags in any log. `voters` are those of the log without a group.
-    pub(crate) fn has_lag<N: Node>(&mut self, trace: &Trace<N>, voters: &[NodeId]) -> bool {
+    /// The end of the time in which a new leader may still learn of commits, for a wait of this length.
+    pub(crate) fn early_end(began: Time, wait: Duration) -> Time {
+        began + wait / NEW_LEADER_PARTS
+    }
+
+    /// Whether a voter lags in any log. `voters` are those of the log without a group. `is_early` holds before
+    /// [`CommitProgress::early_end`].
+    pub(crate) fn has_lag<N: Node>(
+        &mut self,
+        trace: &Trace<N>,
+        voters: &[NodeId],
+        is_early: bool,
+    ) -> bool {
         let groups = &trace.remarks.groups;
         self.logs.resize_with(1 + groups.all.len(), Log::default);
         self.logs[0].read(&trace.facts);
         // Beside groups, only some of the nodes may have the log without a group.
-        let own = self.logs[0].find_lag(voters.iter().copied()).filter(|_| !groups.have_facts());
+        let own = self.logs[0]
+            .find_lag(voters.iter().copied(), is_early)
+            .filter(|_| !groups.have_facts());
+        let (known, _) = self.logs[0].voters(voters.iter().copied());
+        self.has_hidden_voter =
+            !groups.have_facts() && known.iter().any(|(_, it)| !self.logs[0].is_visible(*it));
         self.lags = Vec::from_iter(own.map(|lag| (lag, None)));
         for (log, group) in self.logs[1..].iter_mut().zip(&groups.all) {
             log.read(&group.facts);
             self.lags.extend(
-                log.find_lag(members_of(group).iter().copied()).map(|lag| (lag, Some(group.name))),
+                log.find_lag(members_of(group).iter().copied(), is_early)
+                    .map(|lag| (lag, Some(group.name))),
             );
         }
         !self.lags.is_empty()
@@ -150,7 +212,7 @@ impl CommitProgress {
 
     /// Records the warning, and whether the facts could have shown a stuck follower.
     pub(crate) fn add_findings(self, remarks: &mut Remarks) {
-        let is_checked = self.logs.iter().any(Log::shows_lag);
+        let is_checked = self.logs.iter().any(Log::shows_lag) && !self.has_hidden_voter;
         remarks.checked_warnings.extend(is_checked.then_some(WarningKind::StuckFollower));
         remarks.warnings.extend(self.warning);
     }

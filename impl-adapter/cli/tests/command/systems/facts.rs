@@ -66,6 +66,28 @@ fn a_log_with_exact_facts_skips_no_index() {
 }
 
 #[test]
+fn a_restarted_follower_must_apply_its_entries_again_without_a_write() {
+    let script = r#"fact exact; fact booted "\"applied\":0,\"last\":$((life - 1))"
+                    fact appended '"index":1,"term":1'; fact term '"term":1,"vote":1'
+                    [ $1 = 2 ] || fact elected '"term":1'; sleep 0.2
+                    apply() { fact committed '"index":1'; fact applied '"index":1,"term":1'; }"#;
+    let steps =
+        "nodes 2 quiet version 6 survives crashes\n@1s run parallel_driver_idle\n@2s crash n2";
+    let denies = "warnings.stuck-follower = 'deny'";
+    replay(&target(denies, &format!("{script}\napply")), steps, 0, "passed");
+    let stuck = target(denies, &format!("{script}\n[ $life = 2 ] || apply"));
+    replay(&stuck, steps, 1, "n2 had committed only up to index 0");
+}
+
+#[test]
+fn a_failure_of_the_trial_that_real_time_cannot_see_stays_a_failure() {
+    let script = r#"fact exact; fact booted '"applied":0,"last":0'
+                    fact appended '"index":1,"term":2'; fact appended '"index":2,"term":1'"#;
+    let report = replay(&target("", script), IDLE, 1, "terms in a log never fall");
+    assert!(!report.contains("runs in real time"), "{report}");
+}
+
+#[test]
 fn a_vote_in_the_output_may_precede_its_sync_unless_a_candidate_has_it() {
     let keys = r"[facts]
                  name = 'I am (?<name>\w+)'

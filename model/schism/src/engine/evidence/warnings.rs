@@ -46,7 +46,7 @@ const fn requirement(kind: WarningKind) -> &'static str {
             "simulated runs with exact facts and a membership change after a commit"
         }
         WarningKind::StuckFollower => {
-            "simulated runs with exact facts and commits of leaders and followers"
+            "simulated runs with exact facts from all voters, and commits of leaders and followers,"
         }
         WarningKind::UnstableLeader => {
             "simulated runs that report elections and stay without faults for 2 s"

@@ -11,15 +11,18 @@ use super::runner::Runner;
 use super::{RunVerdict, Subject};
 use crate::engine::settings::{Settings, env_var};
 use schism_core::campaign::{CancelScope, CaseTimeout, StopFlag, is_cancelled};
+use schism_core::fact::are_exact;
 use schism_core::fault::Nemesis;
 use schism_core::kernel_version::{KernelBehaviour, KernelVersion};
 use schism_core::node::Node;
 use schism_core::run_options::RunOptions;
 use schism_core::schedule::{Schedule, parse_duration, with_version};
+use schism_core::warning::WarningKind;
 use schism_history::error::Error;
 use schism_history::seed::Seed;
+use schism_history::verdict::Failure;
 use schism_properties::judge::Property;
-use schism_recording::trace::{ASSERTION_PROPERTY, Digest, End, Recording};
+use schism_recording::trace::{ASSERTION_PROPERTY, Digest, End, Recording, Trace};
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::saved_failure::conditions::{ProgramFile, comments, format_comment};
 use schism_search::saved_failure::{SavedFailure, TimeKind};
@@ -207,6 +210,17 @@ impl<N: Node> Subject<N> {
     }
 }
 
+/// Whether real time may lack the check that has found this failure, so that a move there would hide it.
+fn is_hidden_in_real_time(failure: &Failure, trace: &Trace<AnyNode>) -> bool {
+    use WarningKind::{Exception, ForcedStop, HiddenCrash};
+    let mut simulated = WarningKind::ALL
+        .iter()
+        .filter(|kind| !matches!(kind, Exception | HiddenCrash | ForcedStop));
+    failure.property == ASSERTION_PROPERTY
+        || simulated.any(|kind| kind.property() == failure.property)
+        || failure.property == "reference" && are_exact(&trace.facts)
+}
+
 impl Subject<AnyNode> {
     pub(crate) fn time(&self) -> TimeKind {
         if self.capabilities().is_real_time { TimeKind::Real } else { TimeKind::Virtual }
@@ -377,8 +391,9 @@ impl Subject<AnyNode> {
                 return Err(Obstacle { error: Error::new(reason), is_in_set_up: true });
             }
             (_, End::Unreliable { reason }) => return Err(in_trial(reason.clone()).into()),
-            // Real time would not see it.
-            (RunVerdict::Broken(found), _) if found.failure.property == ASSERTION_PROPERTY => None,
+            (RunVerdict::Broken(found), _) if is_hidden_in_real_time(&found.failure, &first) => {
+                None
+            }
             // The simulation may be to blame, as for nodes that share files.
             (RunVerdict::Broken(found), _) => Some(in_trial(found.headline)),
             (_, end) => verify_settled(end).err().map(in_trial),
