@@ -8,7 +8,8 @@ use crate::node::{Effect, Io, Node};
 use schism_history::id::SyncToken;
 use std::fmt;
 use stored_files::{
-    Content, DamageLocator, File, NO_FILE, OperationDescriber, PowerLoser, WriteFault,
+    Content, DamageLocator, File, NO_FILE, OperationDecoder, OperationDescriber, PowerLoser,
+    WriteFault,
 };
 
 mod creations;
@@ -188,8 +189,13 @@ impl<'a, N: Node> Disk<'a, N> {
         }
     }
 
-    /// Lets reports name the operations on the real files whose changes the logs record. The function gets the
-    /// name of a log and the bytes that are appended, or none for a sync.
+    /// Lets crash points and the search see the operations on the real files whose changes the logs record.
+    #[doc(hidden)]
+    pub fn decode_operations_with(self, decode: OperationDecoder) {
+        self.io.stored_files.operation_decoder = Some(decode);
+    }
+
+    /// Lets reports show those operations. Nothing else depends on the text.
     #[doc(hidden)]
     pub fn describe_operations_with(self, describe: OperationDescriber) {
         self.io.stored_files.operation_describer = Some(describe);
@@ -218,7 +224,24 @@ impl<'a, N: Node> Disk<'a, N> {
     #[doc(hidden)]
     pub fn sync_up_to(self, log: &str, upto: usize) {
         let file = self.io.stored_files.find(log).unwrap_or(NO_FILE);
-        self.io.push(Effect::Sync { file, upto, token: None });
+        self.io.push(Effect::Sync { file, upto, token: None, is_directory: false });
+    }
+
+    /// Marks the last effect that `sync` queues as the sync of a real directory. If that is no sync, because the
+    /// directory had nothing to save, a sync of no file follows, so that a fault can still be aimed at it.
+    #[doc(hidden)]
+    pub fn sync_real_directory(self, sync: impl FnOnce(&mut Io<N>)) {
+        let earlier = self.io.effects.len();
+        sync(self.io);
+        match &mut self.io.effects[earlier..] {
+            [.., Effect::Sync { is_directory, .. }] => *is_directory = true,
+            _ => self.io.push(Effect::Sync {
+                file: NO_FILE,
+                upto: 0,
+                token: None,
+                is_directory: true,
+            }),
+        }
     }
 
     /// Appends data that the node has always had, such as a file of its image. No fault keeps the log from being
@@ -335,7 +358,7 @@ impl<'a, N: Node> Disk<'a, N> {
             self.io.disk().sync_names(Some(name));
         }
         self.io.stored_files.note_sync(name);
-        self.io.push(Effect::Sync { file, upto, token });
+        self.io.push(Effect::Sync { file, upto, token, is_directory: false });
         Ok(())
     }
 }

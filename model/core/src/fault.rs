@@ -27,8 +27,8 @@ pub use action::{
 };
 pub use aliases::FAULT_ALIASES;
 pub(crate) use aliases::main_fault_name;
-pub use file_point::without_numbers;
 pub use file_point::{FileCall, FilePoint};
+pub use file_point::{FileOperation, without_numbers};
 pub use hazard::{Hazard, OperatorStep};
 pub use host::{HostFault, HostState, MemoryLimit, Seen, SupervisedExit};
 pub use interception::SplitWrite;

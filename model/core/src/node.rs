@@ -335,6 +335,8 @@ pub enum Effect<N: Node> {
         file: usize,
         upto: usize,
         token: Option<SyncToken>,
+        /// Whether it completes the sync of a real directory.
+        is_directory: bool,
     },
     RecordFact(Fact),
     /// Holds a line of a program, or why it cannot be read.
@@ -481,7 +483,9 @@ impl<C: Node> Effect<C> {
             }
             Effect::Disarm(id) => Effect::Disarm(id),
             Effect::Write { file, upto } => Effect::Write { file, upto },
-            Effect::Sync { file, upto, token } => Effect::Sync { file, upto, token },
+            Effect::Sync { file, upto, token, is_directory } => {
+                Effect::Sync { file, upto, token, is_directory }
+            }
             Effect::DiskFault { step, stops } => Effect::DiskFault { step, stops },
             Effect::PartialSync { file, upto, kept_percent } => {
                 Effect::PartialSync { file, upto, kept_percent }

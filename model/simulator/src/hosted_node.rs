@@ -178,7 +178,7 @@ impl<N: Node> HostedNode<N> {
                 files.mark_written(file, upto);
                 HostEffect::Write { file: name, bytes, is_cell }
             }
-            Effect::Sync { file, upto, token } => {
+            Effect::Sync { file, upto, token, .. } => {
                 files.mark_synced(file, upto);
                 let name = files.has(file).then(|| files.stored_name(file).to_owned());
                 HostEffect::Sync { file: name, token }

@@ -116,8 +116,8 @@ impl<N: Node> Simulator<'_, N> {
             let kind = cause.fork_by_hash((call, without_numbers(files.name(file))));
             return vec![(PointEffect::Disk { call, file: None }, kind)];
         }
-        let operations = self.describe_effect(node, effect);
-        let operations = operations.iter().filter_map(|text| FileCall::of_description(text));
+        let operations = self.file_operations(node, effect);
+        let operations = operations.iter().filter_map(|it| it.call(self.schedule.kernel()));
         operations
             .map(|(call, name)| (call, without_numbers(name)))
             .filter(|(call, name)| recorder.count(node, Counted::File(*call, name.clone())) == 1)

@@ -635,7 +635,9 @@ impl<N: Node> Simulator<'_, N> {
             }
             Effect::Disarm(timer) => self.process(id).timers.retain(|armed| armed.id != timer),
             Effect::Write { file, upto } => self.write(id, file, upto),
-            Effect::Sync { file, upto, token } => self.sync(id, file, upto, token),
+            Effect::Sync { file, upto, token, is_directory } => {
+                self.sync(id, (file, upto), token, is_directory)
+            }
             Effect::PartialSync { file, upto, kept_percent } => {
                 let files = &self.process(id).io.stored_files;
                 let upto = files.partly_synced(file, upto, kept_percent);
@@ -663,7 +665,7 @@ impl<N: Node> Simulator<'_, N> {
     fn write(&mut self, id: NodeId, file: usize, upto: usize) {
         self.behaviours.used_disk(1, 0);
         if self.process(id).io.host.is_watched {
-            self.note_file_effect(id, file, Some(upto));
+            self.note_file_effect(id, file, &Effect::Write { file, upto });
         }
         let process = &mut self.processes[id.index()];
         let bytes = process.io.stored_files.bytes(file, upto);
@@ -671,15 +673,22 @@ impl<N: Node> Simulator<'_, N> {
         if self.trace.recording.events {
             let (name, len) = (process.io.stored_files.name(file).to_owned(), bytes.len());
             self.record(Some(self.order), Some(id), || EventKind::Wrote(name, len));
-            self.record_file_operations(id, file, Some(upto));
+            self.record_file_operations(id, &Effect::Write { file, upto });
         }
         self.process(id).io.stored_files.mark_written(file, upto);
     }
 
-    fn sync(&mut self, id: NodeId, file: usize, upto: usize, token: Option<SyncToken>) {
+    fn sync(
+        &mut self,
+        id: NodeId,
+        (file, upto): (usize, usize),
+        token: Option<SyncToken>,
+        is_directory: bool,
+    ) {
+        let effect = || Effect::Sync { file, upto, token, is_directory };
         self.behaviours.used_disk(0, 1);
         if self.process(id).io.host.is_watched {
-            self.note_file_effect(id, file, None);
+            self.note_file_effect(id, file, &effect());
         }
         let sync_delay = if self.process(id).slow_node.is_some() {
             self.delay_of_sync(id, token)
@@ -693,7 +702,7 @@ impl<N: Node> Simulator<'_, N> {
         if self.records_events() {
             let name = self.process(id).io.stored_files.name(file).to_owned();
             self.record(Some(self.order), Some(id), || EventKind::Synced(name));
-            self.record_file_operations(id, file, None);
+            self.record_file_operations(id, &effect());
         }
         if let Some(token) = token {
             // A lying sync makes nothing durable, not even later.

@@ -5,7 +5,7 @@ use super::process::{DownCause, PendingCrash};
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{Run, Simulator};
 use schism_core::fault::{
-    ActiveStall, CrashPoint, EffectKind, Fault, FileCall, Seen, without_numbers,
+    ActiveStall, CrashPoint, EffectKind, Fault, FileCall, FileOperation, Seen, without_numbers,
 };
 use schism_core::fault::{KeptPages, StallPlan, Target, UPGRADES};
 use schism_core::kernel_version::KernelBehaviour;
@@ -42,12 +42,6 @@ impl UnsyncedPages {
         let count = self.pages.len() as u8;
         (self.has_jumped && (2..=KeptPages::EVERY_MAX).contains(&count)).then_some(count)
     }
-}
-
-/// The range in a description such as ``writes bytes 8..12 of `wal` ``.
-fn written_bytes(description: &str) -> Option<Range<u64>> {
-    let (start, end) = description.split(' ').nth(2)?.split_once("..")?;
-    Some(start.parse().ok()?..end.parse().ok()?)
 }
 
 impl<N: Node> Run<'_, '_, N> {
@@ -150,11 +144,14 @@ impl<N: Node> Simulator<'_, N> {
         Ok(FaultStart::Now(Some(id)))
     }
 
-    /// The operations on real files that an effect stands for, in words.
-    pub(super) fn describe_effect(&self, id: NodeId, effect: &Effect<N>) -> Vec<String> {
+    /// The operations on real files that an effect stands for. The effect must not have been carried out.
+    pub(super) fn file_operations(&self, id: NodeId, effect: &Effect<N>) -> Vec<FileOperation> {
+        let files = &self.processes[id.index()].io.stored_files;
+        let Some(decode) = files.operation_decoder else { return Vec::new() };
         match *effect {
-            Effect::Write { file, upto } => self.file_operations(id, file, Some(upto)),
-            Effect::Sync { file, .. } => self.file_operations(id, file, None),
+            Effect::Write { file, upto } => decode(files.name(file), Some(files.bytes(file, upto))),
+            Effect::Sync { is_directory: true, .. } => vec![FileOperation::SyncDirectory],
+            Effect::Sync { file, .. } => decode(files.name(file), None),
             _ => Vec::new(),
         }
     }
@@ -172,7 +169,9 @@ impl<N: Node> Simulator<'_, N> {
         else {
             return false;
         };
-        let is_reached = self.describe_effect(id, effect).iter().any(|text| point.matches(text));
+        let kernel = self.schedule.kernel();
+        let is_reached =
+            self.file_operations(id, effect).iter().any(|it| point.matches(it, kernel));
         if is_reached && point.is_after {
             let point = CrashPoint::AfterEffect(done as u32 + 1);
             self.process(id).pending_crash =
@@ -189,27 +188,22 @@ impl<N: Node> Simulator<'_, N> {
         seen.into_iter().for_each(|what| self.note_sighting(id, what));
     }
 
-    /// Records a write up to this length, or else a sync.
+    /// Records a write to the log with the index `file`, or a sync of it.
     #[cold]
-    pub(super) fn note_file_effect(&mut self, id: NodeId, file: usize, upto: Option<usize>) {
-        for text in self.file_operations(id, file, upto) {
-            if let Some((call, name)) = FileCall::of_description(&text) {
-                self.note_sighting(id, Seen::File(call, without_numbers(name)));
-                let key = (id, self.process(id).io.incarnation, file);
-                match (call, written_bytes(&text)) {
-                    (FileCall::Writes, Some(bytes)) => {
-                        self.unsynced.entry(key).or_default().add(bytes);
-                    }
-                    (FileCall::Syncs, _) => {
-                        let own = self.unsynced.remove(&key).and_then(|pages| pages.scattered());
-                        // Another file may never be synced. Its pages keep growing in number, so only two are tried.
-                        let mut files = self.unsynced.range((id, key.1, 0)..(id, key.1 + 1, 0));
-                        let other = files.any(|(_, it)| it.scattered().is_some()).then_some(2);
-                        if let Some(count) = own.or(other) {
-                            self.note_sighting(id, Seen::Pages(count, without_numbers(name)));
-                        }
-                    }
-                    _ => {}
+    pub(super) fn note_file_effect(&mut self, id: NodeId, file: usize, effect: &Effect<N>) {
+        for operation in self.file_operations(id, effect) {
+            let Some((call, name)) = operation.call(self.schedule.kernel()) else { continue };
+            self.note_sighting(id, Seen::File(call, without_numbers(name)));
+            let key = (id, self.process(id).io.incarnation, file);
+            if let FileOperation::Write { bytes, .. } = &operation {
+                self.unsynced.entry(key).or_default().add(bytes.clone());
+            } else if call == FileCall::Syncs {
+                let own = self.unsynced.remove(&key).and_then(|pages| pages.scattered());
+                // Another file may never be synced. Its pages keep growing in number, so only two are tried.
+                let mut files = self.unsynced.range((id, key.1, 0)..(id, key.1 + 1, 0));
+                let other = files.any(|(_, it)| it.scattered().is_some()).then_some(2);
+                if let Some(count) = own.or(other) {
+                    self.note_sighting(id, Seen::Pages(count, without_numbers(name)));
                 }
             }
         }

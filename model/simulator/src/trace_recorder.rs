@@ -3,7 +3,7 @@
 
 use super::Simulator;
 use schism_core::fault::{Segment, SplitWrite};
-use schism_core::node::Node;
+use schism_core::node::{Effect, Node};
 use schism_history::id::NodeId;
 use schism_recording::trace::{EventKind, EventRecord};
 use std::fmt::Debug;
@@ -43,24 +43,15 @@ impl<N: Node> Simulator<'_, N> {
         }
     }
 
-    /// Records what a write up to this length, or else a sync, means for the real files of a node.
+    /// Records what an effect means for the real files of a node.
     #[cold]
-    pub(super) fn record_file_operations(&mut self, id: NodeId, file: usize, upto: Option<usize>) {
-        for text in self.file_operations(id, file, upto) {
-            self.record(Some(self.order), Some(id), || EventKind::FileOperation(text));
+    pub(super) fn record_file_operations(&mut self, id: NodeId, effect: &Effect<N>) {
+        let Some(describe) = self.process(id).io.stored_files.operation_describer else { return };
+        for operation in self.file_operations(id, effect) {
+            self.record(Some(self.order), Some(id), || {
+                EventKind::FileOperation(describe(&operation))
+            });
         }
-    }
-
-    /// The operations on real files behind a write up to this length, or else behind a sync.
-    pub(super) fn file_operations(
-        &self,
-        id: NodeId,
-        file: usize,
-        upto: Option<usize>,
-    ) -> Vec<String> {
-        let files = &self.processes[id.index()].io.stored_files;
-        let Some(describe) = files.operation_describer else { return Vec::new() };
-        describe(files.name(file), upto.map(|upto| files.bytes(file, upto)))
     }
 }
 

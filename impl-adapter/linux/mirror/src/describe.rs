@@ -1,7 +1,9 @@
-//! Says in words which operations on real files a change of a log stands for, and which a power loss took.
+//! Finds the operations on real files that a change of a log stands for. Describes them for reports, and also those
+//! that a power loss took.
 
 use crate::names::STATES;
 use crate::{NAMES, range_log, without_life};
+use schism::fault::FileOperation;
 use schism_files_core::{ContainerMark, Operation};
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -12,12 +14,12 @@ const NAMED_CHANGES_MAX: usize = 4;
 
 /// The operations in the bytes that are appended to a log; without bytes, the sync of that log. Data belongs to
 /// the first name of its file.
-pub(crate) fn describe_operations(log: &str, bytes: Option<&[u8]>) -> Vec<String> {
+pub(crate) fn decode_operations(log: &str, bytes: Option<&[u8]>) -> Vec<FileOperation> {
     let file = log.rsplit_once('#').map(|(name, _)| name);
     let Some(mut bytes) = bytes else {
         return match file {
-            Some(file) => vec![format!("syncs `{file}`")],
-            None if log.starts_with(NAMES) => vec!["syncs the names of its files".to_owned()],
+            Some(file) => vec![FileOperation::Sync { file: file.to_owned() }],
+            None if log.starts_with(NAMES) => vec![FileOperation::SyncNames],
             None => Vec::new(),
         };
     };
@@ -26,7 +28,7 @@ pub(crate) fn describe_operations(log: &str, bytes: Option<&[u8]>) -> Vec<String
         return Vec::new();
     }
     let operations = std::iter::from_fn(|| Operation::decode(&mut bytes));
-    operations.filter_map(|operation| describe(&operation, file.unwrap_or_default())).collect()
+    operations.filter_map(|operation| convert(&operation, file.unwrap_or_default())).collect()
 }
 
 /// The path on the disk of one that a container sees.
@@ -34,38 +36,67 @@ fn relative(path: &[u8]) -> PathBuf {
     String::from_utf8_lossy(path).trim_start_matches('/').into()
 }
 
-fn describe(operation: &Operation, file: &str) -> Option<String> {
+fn convert(operation: &Operation, file: &str) -> Option<FileOperation> {
     match ContainerMark::of(operation).map(|(_, mark)| mark) {
-        Some(ContainerMark::Owner(_)) => return Some("changes an owner".to_owned()),
+        Some(ContainerMark::Owner(_)) => return Some(FileOperation::ChangeOwner),
         Some(ContainerMark::Hides(path)) => {
-            return Some(format!("removes `{}` of its image", relative(&path).display()));
+            return Some(FileOperation::RemoveFromImage {
+                path: relative(&path).display().to_string(),
+            });
         }
         Some(ContainerMark::Version(_)) => return None,
         None => {}
     }
+    let text = |name: &OsStr| name.to_string_lossy().into_owned();
     Some(match operation {
         _ if operation.marked_time().is_some() => return None,
-        _ if operation.marked_mode().is_some() => "changes permissions".to_owned(),
+        _ if operation.marked_mode().is_some() => FileOperation::ChangePermissions,
         Operation::Write { offset, bytes, .. } => {
-            let end = offset.saturating_add(bytes.len() as u64);
-            format!("writes bytes {offset}..{end} of `{file}`")
+            let bytes = *offset..offset.saturating_add(bytes.len() as u64);
+            FileOperation::Write { file: file.to_owned(), bytes }
         }
-        Operation::SetLength { length: 0, .. } => format!("empties `{file}`"),
-        Operation::SetLength { length, .. } => format!("sets the length of `{file}` to {length}"),
-        Operation::Create { name, .. } => format!("creates `{}`", name.display()),
-        Operation::MakeDirectory { name, .. } => format!("creates the folder `{}`", name.display()),
+        &Operation::SetLength { length, .. } => {
+            FileOperation::SetLength { file: file.to_owned(), length }
+        }
+        Operation::Create { name, .. } => FileOperation::Create { name: text(name) },
+        Operation::MakeDirectory { name, .. } => {
+            FileOperation::CreateDirectory { name: text(name) }
+        }
         Operation::Symlink { name, .. } | Operation::Link { name, .. } => {
-            format!("creates the link `{}`", name.display())
+            FileOperation::CreateLink { name: text(name) }
         }
-        Operation::Unlink { name, .. } => format!("removes `{}`", name.display()),
+        Operation::Unlink { name, .. } => FileOperation::Remove { name: text(name) },
         Operation::Rename { from, to, .. } => {
-            format!("renames `{}` to `{}`", from.display(), to.display())
+            FileOperation::Rename { from: text(from), to: text(to) }
         }
         Operation::Exchange { from, to, .. } => {
-            format!("exchanges `{}` and `{}`", from.display(), to.display())
+            FileOperation::Exchange { from: text(from), to: text(to) }
         }
         _ => return None,
     })
+}
+
+/// The text of an operation in a report.
+pub(crate) fn describe_operation(operation: &FileOperation) -> String {
+    match operation {
+        FileOperation::Write { file, bytes } => format!("writes bytes {bytes:?} of `{file}`"),
+        FileOperation::SetLength { file, length: 0 } => format!("empties `{file}`"),
+        FileOperation::SetLength { file, length } => {
+            format!("sets the length of `{file}` to {length}")
+        }
+        FileOperation::Sync { file } => format!("syncs `{file}`"),
+        FileOperation::SyncNames => "syncs the names of its files".to_owned(),
+        FileOperation::SyncDirectory => "syncs a directory".to_owned(),
+        FileOperation::Create { name } => format!("creates `{name}`"),
+        FileOperation::CreateDirectory { name } => format!("creates the folder `{name}`"),
+        FileOperation::CreateLink { name } => format!("creates the link `{name}`"),
+        FileOperation::Remove { name } => format!("removes `{name}`"),
+        FileOperation::RemoveFromImage { path } => format!("removes `{path}` of its image"),
+        FileOperation::Rename { from, to } => format!("renames `{from}` to `{to}`"),
+        FileOperation::Exchange { from, to } => format!("exchanges `{from}` and `{to}`"),
+        FileOperation::ChangeOwner => "changes an owner".to_owned(),
+        FileOperation::ChangePermissions => "changes permissions".to_owned(),
+    }
 }
 
 /// The path of a lost operation, and a sentence about it. `None` if its file has no name.
@@ -125,19 +156,4 @@ pub(crate) fn shorten(mut lines: Vec<String>) -> Vec<String> {
         lines.push(format!("lost {others} more changes"));
     }
     lines
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_file_is_named_without_the_number_and_the_life_of_its_log() {
-        let write = Operation::Write { file: 3, offset: 8, bytes: vec![0; 4] };
-        let bytes = [Operation::time_mark(5).encode(), write.encode()].concat();
-        assert_eq!(describe_operations("wal#3~1", Some(&bytes)), ["writes bytes 8..12 of `wal`"]);
-        assert_eq!(describe_operations("wal#3~1:ranges", None), ["syncs `wal`"]);
-        let unlink = Operation::Unlink { directory: 0, name: "wal".into() }.encode();
-        assert_eq!(describe_operations("names~1", Some(&unlink)), ["removes `wal`"]);
-    }
 }

@@ -150,7 +150,8 @@ impl Mirror {
     /// names.
     fn restore_with<N: Node>(io: &mut Io<N>, replay: Replay<'_>) -> (Mirror, Disk) {
         let (life, mut disk, mut files) = (io.incarnation(), Disk::default(), BTreeMap::new());
-        io.disk().describe_operations_with(describe::describe_operations);
+        io.disk().decode_operations_with(describe::decode_operations);
+        io.disk().describe_operations_with(describe::describe_operation);
         let has_model = io.host.kernel.has(KernelBehaviour::WholeSectors);
         io.disk().lose_power_with(if has_model {
             power_loss::lose_power
@@ -261,7 +262,11 @@ impl Mirror {
                 self.names.sync(operation, io);
             }
             (Operation::FailedSync { file, .. }, _) => {
-                let log = &self.files.get(file).unwrap_or(&self.names.log).name;
+                // A file without a name has no log before its first write.
+                let is_of_names = self.names.disk.current().is_directory(*file)
+                    || !io.host.kernel.has(KernelBehaviour::DirectorySyncs);
+                let log = self.files.get(file).or(is_of_names.then_some(&self.names.log));
+                let log = log.map_or(UNNAMED, |log| &log.name);
                 // Ends the marks of this sync, and changes no name.
                 self.names.disk.apply(operation);
                 if stops {
@@ -275,9 +280,9 @@ impl Mirror {
                 for (file, log) in &mut self.files {
                     log.sync(None, uncovered.get(file), io);
                 }
-                self.names.sync(operation, io);
+                self.names.sync_directory(operation, io);
             }
-            (Operation::SyncDirectory { .. }, _) => self.names.sync(operation, io),
+            (Operation::SyncDirectory { .. }, _) => self.names.sync_directory(operation, io),
             _ => {
                 if let Operation::Create { name, file, .. } = operation {
                     self.files.insert(*file, Log::of_file(name, *file, life, life));

@@ -128,6 +128,15 @@ impl NameLog {
         self.disk.apply(&Operation::SetLength { file, length });
     }
 
+    /// Like [`NameLog::sync`], for the sync of a directory or of the whole disk.
+    pub(crate) fn sync_directory<N: Node>(&mut self, operation: &Operation, io: &mut Io<N>) {
+        if io.host.kernel.has(KernelBehaviour::DirectorySyncs) {
+            io.disk().sync_real_directory(|io| self.sync(operation, io));
+        } else {
+            self.sync(operation, io);
+        }
+    }
+
     /// Records what a sync does to the changes of names.
     pub(crate) fn sync<N: Node>(&mut self, operation: &Operation, io: &mut Io<N>) {
         let before = self.disk.unsynced_names();

@@ -1,5 +1,8 @@
 //! A power loss of a simulated node leaves the same files as the model of a disk, which processes use.
 
+#[path = "power_loss/operations.rs"]
+mod operations;
+
 use schism::fault::KeptPages;
 use schism::kernel_version::KernelVersion;
 use schism::seed::Draws;
@@ -60,7 +63,7 @@ fn after_steps(lives: &[Vec<Operation>], kernel: u8, steps: &str) -> (Image, Vec
         Idle
     };
     let text = format!(
-        "nodes 1 quiet settle 1ms kernel {kernel} survives crashes power-loss damage damaged:1; {steps}"
+        "nodes 1 quiet settle 1ms kernel {kernel} survives crashes power-loss disk-errors damage damaged:1; {steps}"
     );
     let recording = Recording { events: true, ..Recording::default() };
     let trace = execute(&text.parse().expect("it is valid"), &boot, recording);

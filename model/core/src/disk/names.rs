@@ -44,7 +44,7 @@ impl<N: Node> Disk<'_, N> {
     /// The length up to which a file is durable before the node's next effect.
     fn durable_length(self, file: usize) -> usize {
         let queued = self.io.effects.iter().filter_map(|effect| match effect {
-            Effect::Sync { file: own, upto, token: None } if *own == file => Some(*upto),
+            Effect::Sync { file: own, upto, token: None, .. } if *own == file => Some(*upto),
             _ => None,
         });
         queued.fold(self.io.stored_files.files[file].synced, usize::max)
@@ -129,7 +129,12 @@ impl<N: Node> Disk<'_, N> {
         let values: Vec<Vec<u8>> = counts.map(|count| directory.encode(count)).collect();
         let unsynced = values.len() - 1;
         let (file, upto) = self.io.disk().write_directory(values);
-        self.io.push(Effect::Sync { file, upto: upto - unsynced, token: None });
+        self.io.push(Effect::Sync {
+            file,
+            upto: upto - unsynced,
+            token: None,
+            is_directory: false,
+        });
     }
 
     /// Adds values to the cell in one write, which no injected fault hits. Returns the cell and its length.

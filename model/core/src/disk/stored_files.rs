@@ -8,7 +8,7 @@
 use super::DiskError;
 use super::creations::Creations;
 use super::directory::{DIRECTORY, Directory};
-use crate::fault::{DiskFault, FilePattern, KeptData, KeptPages};
+use crate::fault::{DiskFault, FileOperation, FilePattern, KeptData, KeptPages};
 use schism_history::seed::Seed;
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -21,6 +21,7 @@ pub struct StoredFiles {
     pub files: Vec<File>,
     /// Injected disk faults, if there are any.
     pub faults: Option<Box<PendingDiskFaults>>,
+    pub operation_decoder: Option<OperationDecoder>,
     pub operation_describer: Option<OperationDescriber>,
     pub power_loser: Option<PowerLoser>,
     pub damage_locator: Option<DamageLocator>,
@@ -33,7 +34,10 @@ pub struct StoredFiles {
     pub has_first_rules: bool,
 }
 
-pub(crate) type OperationDescriber = fn(&str, Option<&[u8]>) -> Vec<String>;
+/// Gets the name of a log and the bytes that are appended, or none for a sync.
+pub(crate) type OperationDecoder = fn(&str, Option<&[u8]>) -> Vec<FileOperation>;
+
+pub(crate) type OperationDescriber = fn(&FileOperation) -> String;
 
 /// Gets each log's name, bytes and synced length, the data to keep, and whether a report needs descriptions.
 pub(crate) type PowerLoser = fn(&[(&str, &[u8], usize)], KeptData, bool) -> ChangedLogs;

@@ -1,7 +1,9 @@
 //! Names a moment in a program by an operation on one of its files: `before it renames snapshot-*.tmp`.
 
 use super::FilePattern;
+use crate::kernel_version::{KernelBehaviour, KernelVersion};
 use std::fmt;
+use std::ops::Range;
 
 /// The next operation of one kind on a file with a matching name.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -21,7 +23,7 @@ pub struct FilePoint {
 pub enum FileCall {
     /// Changes its data.
     Writes,
-    /// Makes its data durable. The name `.` stands for the names of all files.
+    /// Makes its data durable. The name `.` stands for any directory.
     Syncs,
     /// Creates a file, a folder or a link.
     Creates,
@@ -56,16 +58,70 @@ impl FileCall {
             FileCall::Truncates => "truncates",
         }
     }
+}
 
-    /// The kind and the file of an operation as reports describe it, such as ``removes `wal` ``.
-    #[doc(hidden)]
-    pub fn of_description(text: &str) -> Option<(FileCall, &str)> {
-        let call = match text.split(' ').next()? {
-            "empties" | "sets" => FileCall::Truncates,
-            "exchanges" => FileCall::Renames,
-            word => FileCall::ALL.into_iter().find(|call| call.word() == word)?,
-        };
-        Some((call, text.split('`').nth(1).unwrap_or(".")))
+/// An operation of a program on its real files. Data belongs to the first name of its file.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum FileOperation {
+    Write {
+        file: String,
+        bytes: Range<u64>,
+    },
+    SetLength {
+        file: String,
+        length: u64,
+    },
+    Sync {
+        file: String,
+    },
+    /// The part of a sync that makes changes of names durable. The sync of a new file has one, too.
+    SyncNames,
+    SyncDirectory,
+    Create {
+        name: String,
+    },
+    CreateDirectory {
+        name: String,
+    },
+    CreateLink {
+        name: String,
+    },
+    Remove {
+        name: String,
+    },
+    /// Hides a file of a container's image.
+    RemoveFromImage {
+        path: String,
+    },
+    Rename {
+        from: String,
+        to: String,
+    },
+    Exchange {
+        from: String,
+        to: String,
+    },
+    ChangeOwner,
+    ChangePermissions,
+}
+
+impl FileOperation {
+    /// The kind and the name by which a [`FilePoint`] refers to this operation, if one can.
+    pub fn call(&self, kernel: KernelVersion) -> Option<(FileCall, &str)> {
+        use FileOperation::*;
+        Some(match self {
+            Write { file, .. } => (FileCall::Writes, file),
+            SetLength { file, .. } => (FileCall::Truncates, file),
+            Sync { file } => (FileCall::Syncs, file),
+            SyncNames if kernel.has(KernelBehaviour::DirectorySyncs) => return None,
+            SyncNames | SyncDirectory => (FileCall::Syncs, "."),
+            Create { name } | CreateDirectory { name } | CreateLink { name } => {
+                (FileCall::Creates, name)
+            }
+            Remove { name } | RemoveFromImage { path: name } => (FileCall::Removes, name),
+            Rename { from, .. } | Exchange { from, .. } => (FileCall::Renames, from),
+            ChangeOwner | ChangePermissions => return None,
+        })
     }
 }
 
@@ -76,10 +132,11 @@ impl FilePoint {
         FilePoint { is_after, call, files }
     }
 
-    /// Whether this is the operation with this description.
+    /// Whether the point is at this operation.
     #[doc(hidden)]
-    pub fn matches(&self, description: &str) -> bool {
-        FileCall::of_description(description)
+    pub fn matches(&self, operation: &FileOperation, kernel: KernelVersion) -> bool {
+        operation
+            .call(kernel)
             .is_some_and(|(call, name)| call == self.call && self.files.matches(name))
     }
 }
@@ -109,18 +166,12 @@ mod tests {
 
     #[test]
     fn a_point_matches_the_same_operation_on_files_with_other_numbers() {
-        let (call, name) =
-            FileCall::of_description("renames `00af-12.snap` to `b`").expect("it is one");
-        let point =
-            FilePoint { is_after: false, call, files: FilePattern::new(&without_numbers(name)) };
+        let files = FilePattern::new(&without_numbers("00af-12.snap"));
+        let point = FilePoint { is_after: false, call: FileCall::Renames, files };
         assert_eq!(point.to_string(), "before it renames *-*.snap");
-        assert!(point.matches("renames `1-2.snap` to `c`"));
-        assert!(
-            !point.matches("renames `c` to `1-2.snap`") && !point.matches("removes `1-2.snap`")
-        );
-        assert_eq!(
-            FileCall::of_description("syncs the names of its files"),
-            Some((FileCall::Syncs, "."))
-        );
+        let matches = |operation| point.matches(&operation, KernelVersion::LATEST);
+        assert!(matches(FileOperation::Rename { from: "1-2.snap".into(), to: "c".into() }));
+        assert!(!matches(FileOperation::Rename { from: "c".into(), to: "1-2.snap".into() }));
+        assert!(!matches(FileOperation::Remove { name: "1-2.snap".into() }));
     }
 }

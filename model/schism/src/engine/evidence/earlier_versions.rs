@@ -3,7 +3,7 @@
 
 use crate::engine::subject::{RunVerdict, Subject};
 use crate::engine::trials::cases::with_set_up_of;
-use schism_core::kernel_version::KernelVersion;
+use schism_core::kernel_version::{KernelBehaviour, KernelVersion};
 use schism_core::schedule::Schedule;
 use schism_core::warning::WarningKind;
 use schism_history::verdict::Failure;
@@ -58,15 +58,18 @@ pub(crate) fn doubt_version(
     schedule: &Schedule<AnyOp>,
     trace: &mut Trace<AnyNode>,
 ) -> Option<String> {
-    // Only the latest version waits for the followers before its probe.
-    let has_awaited_followers =
-        trace.remarks.checked_warnings.contains(&WarningKind::StuckFollower);
-    let count = if depends_on_version(subject) { usize::MAX } else { has_awaited_followers.into() };
     if schedule.claim.kernel.is_some() {
         return None;
     }
+    // Later versions wait for the followers before their probe.
+    let without_wait = KernelBehaviour::RecurringAnswers.last_version_without();
+    let has_awaited_followers =
+        trace.remarks.checked_warnings.contains(&WarningKind::StuckFollower);
+    let may_differ = |version: &KernelVersion| {
+        depends_on_version(subject) || (has_awaited_followers && *version == without_wait)
+    };
     let earlier = (1..KernelVersion::LATEST.number()).rev().filter_map(KernelVersion::new);
-    let mut earlier = earlier.take(count);
+    let mut earlier = earlier.filter(may_differ);
     let mut known = Vec::new();
     let version = earlier.find(|version| {
         let older = on_version(schedule, *version);
