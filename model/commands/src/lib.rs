@@ -40,10 +40,12 @@ use schism::fault::Nemesis;
 use schism::node::{Io, Node};
 use schism::quote;
 use schism::saved_failure::is_target_file;
+use schism::simulator::invariant;
 use schism_protocols::raft::Bounds;
 #[cfg(doc)]
 use schism_protocols::raft::coverage::Coverage;
 use std::ffi::OsString;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::Path;
 use std::process::ExitCode;
 use target::Entry;
@@ -421,6 +423,23 @@ impl Cli {
     /// Runs the command with these arguments and streams.
     pub fn run(&self, arguments: &[impl AsRef<std::ffi::OsStr>], streams: &mut Streams<'_>) -> u8 {
         let arguments: Vec<_> = arguments.iter().map(|word| word.as_ref().to_owned()).collect();
+        let bisects = arguments.iter().any(|word| word == "--bisect");
+        catch_unwind(AssertUnwindSafe(|| self.dispatch(&arguments, streams))).unwrap_or_else(
+            |payload| {
+                let Some(message) = invariant::message_of(&*payload) else {
+                    resume_unwind(payload)
+                };
+                // In a process, the panic has just printed the schedule to the same stream.
+                let text = message.lines().next().filter(|_| self.is_process).unwrap_or(message);
+                let exit =
+                    Console::new(streams, Default::default()).print_error(&CliError::new(text));
+                // `git bisect run` would take the usual exit code for a bad commit.
+                if bisects { Exit::NoBisect } else { exit }.code()
+            },
+        )
+    }
+
+    fn dispatch(&self, arguments: &[OsString], streams: &mut Streams<'_>) -> u8 {
         let program = Program::of(arguments.first()).with_version(self.version);
         let added = |position: usize| {
             let name = arguments.get(position)?;
@@ -448,7 +467,7 @@ impl Cli {
         if self.is_process {
             console.columns = console::terminal_columns();
         }
-        let result = match args::parse(&program, &arguments, &self.subcommands) {
+        let result = match args::parse(&program, arguments, &self.subcommands) {
             Ok(arguments) => {
                 console.warn(&arguments.warnings);
                 let guard = |matches| self.guard_outputs(matches, &program);

@@ -8,6 +8,7 @@ use schism::node::{Event, Io, Node};
 use schism::spec::kv::{Get, Put, PutGet};
 use std::path::{Path, PathBuf};
 
+mod broken_invariants;
 mod calibrate;
 mod check_and_list;
 mod confirm_and_shrink;

@@ -225,7 +225,7 @@ pub fn run_one<T: Send + 'static>(
     let clock = Arc::new(OnceLock::new());
     let own_clock = Arc::clone(&clock);
     #[expect(clippy::disallowed_methods, reason = "the campaign is where threads belong")]
-    std::thread::spawn(move || {
+    let thread = std::thread::spawn(move || {
         own_clock.get_or_init(ThreadClock::of_current_thread);
         // Ignore the error: the receiver is gone if nobody waits for the result any more.
         let _ = sender.send(work());
@@ -243,6 +243,7 @@ pub fn run_one<T: Send + 'static>(
                 }
             }
             Err(RecvTimeoutError::Disconnected) => {
+                pass_on_broken_invariant(thread);
                 return Err(
                     "its thread panicked outside of the nodes; the message of the panic is above"
                         .into(),
@@ -250,6 +251,11 @@ pub fn run_one<T: Send + 'static>(
             }
         }
     }
+}
+
+/// Waits for a thread that is ending. If it has found an invariant broken, the caller panics in the same way.
+fn pass_on_broken_invariant(thread: std::thread::JoinHandle<()>) {
+    drop(thread.join().map_err(crate::invariant::pass_on));
 }
 
 /// Returns the next case for a worker, or `None` if it gets no more. It may wait for other cases to end, unless its
@@ -374,11 +380,12 @@ fn supervise(
         activities: vec![OnceLock::new(); workers],
     });
     let (sender, receiver) = channel();
+    let mut threads = Vec::new();
     for worker in 0..workers {
         let (shared, work, sender) = (shared.clone(), work.clone(), sender.clone());
         let stop = stop.clone();
         #[expect(clippy::disallowed_methods, reason = "the campaign is where threads belong")]
-        std::thread::spawn(move || {
+        threads.push(std::thread::spawn(move || {
             let (activity, _) = shared.activities[worker]
                 .get_or_init(|| (ACTIVITY.with(Arc::clone), ThreadClock::of_current_thread()));
             let _scope = (CancelScope::new(&stop, None), StopAtPanic(&shared));
@@ -386,7 +393,7 @@ fn supervise(
             drop(work);
             // Ignore the error: the receiver is gone only if the campaign was given up.
             let _ = sender.send(());
-        });
+        }));
     }
     drop((sender, work));
     let mut finished = 0;
@@ -410,6 +417,7 @@ fn supervise(
     }
     progress(shared.done.load(Ordering::Relaxed));
     if finished < workers {
+        threads.into_iter().for_each(pass_on_broken_invariant);
         return Err(Error::new(
             "a worker thread panicked outside of the nodes; the message of the panic is above",
         ));

@@ -14,6 +14,7 @@ pub mod fact;
 pub mod fault;
 pub mod gauge;
 pub mod group;
+pub mod invariant;
 pub mod ip_packet;
 pub mod kernel_version;
 pub mod metric;

@@ -4,7 +4,7 @@
 //! If nearly all such continuations fail, the failure was decided by then, although it may have
 //! shown only much later.
 
-use super::{Boot, Op, Recording, Simulator};
+use super::{Boot, Nodes, Op, Recording, RunMode, Simulator};
 use schism_core::node::Node;
 use schism_core::schedule::Schedule;
 use schism_history::id::NodeId;
@@ -22,7 +22,7 @@ pub fn execute_continuation<N: Node>(
     last: u64,
     seed: Seed,
 ) -> Trace<N> {
-    Simulator::new(schedule, boot, recording).continue_after(last, seed)
+    Nodes::of(boot).execute(schedule, recording, RunMode::Continuation { last, seed })
 }
 
 impl<N: Node> Simulator<'_, N> {

@@ -7,6 +7,7 @@
 
 use super::Ret;
 use super::manual_steps::LinkEnd;
+use schism_core::invariant;
 use schism_core::node::Node;
 use schism_history::history::{History, Outcome};
 use schism_history::id::{NodeId, SyncToken, TimerId};
@@ -219,7 +220,8 @@ impl<T> Queue<T> {
             self.parked.push(None);
             self.parked.len() - 1
         });
-        self.parked[slot] = Some(event);
+        let other = self.parked[slot].replace(event);
+        invariant!(other.is_none(), "a queued event overwrites another");
         self.heap.push(Reverse((at, self.inserted, slot)));
         self.update_front(LANES);
     }
@@ -236,11 +238,19 @@ impl<T> Queue<T> {
     #[inline]
     pub(crate) fn take_next(&mut self, next: Next) -> Option<T> {
         if next.source < LANES {
-            let (_, _, event) = self.lanes[next.source].pop_front()?;
+            let (at, _, event) = self.lanes[next.source].pop_front()?;
+            invariant!(at == next.at, "an event leaves its lane at the wrong time");
             self.update_front(next.source);
             return Some(event);
         }
-        let Reverse((_, _, slot)) = self.heap.pop()?;
+        let Reverse((at, _, slot)) = self.heap.pop()?;
+        invariant!(at == next.at, "an event leaves the heap at the wrong time");
+        self.unpark(slot)
+    }
+
+    /// Removes an event whose entry has left the heap.
+    fn unpark(&mut self, slot: usize) -> Option<T> {
+        invariant!(self.parked[slot].is_some(), "the queue has lost an event");
         self.update_front(LANES);
         self.free.push(slot);
         self.parked[slot].take()
@@ -292,10 +302,7 @@ impl<T> Queue<T> {
             }
             *number != wanted
         });
-        let slot = found?;
-        self.update_front(LANES);
-        self.free.push(slot);
-        self.parked[slot].take()
+        self.unpark(found?)
     }
 
     /// Reorders events that are due at the same time by `rank`, lowest first. Events of equal rank

@@ -16,6 +16,7 @@ pub use clients::ClientRequests;
 use clients::Retries;
 pub use continuation::execute_continuation;
 use event_queue::{DeferredAction, Lane, MessageInTransit, Next, Queue, QueuedEvent};
+use invariants::guard_run;
 use log_capture::LogCapture;
 use network::{Network, NoiseSource};
 pub use panic_guard::catch_panic_text;
@@ -115,6 +116,8 @@ pub use run_state::{
 pub use run_step::NOTE_NOT_TRIGGERED;
 pub use withholding::Delivery;
 
+#[doc(hidden)]
+pub use schism_core::invariant;
 pub use schism_core::ip_packet::{IpPacket, TcpFields};
 pub use schism_core::node::{Op, Ret};
 pub use schism_recording::trace::Recording;
@@ -129,7 +132,7 @@ pub fn execute<N: Node>(
     boot: Boot<'_, N>,
     recording: Recording,
 ) -> Trace<N> {
-    Simulator::new(schedule, boot, recording).run()
+    Nodes::of(boot).execute(schedule, recording, RunMode::Whole)
 }
 
 /// Says whether no later answer can repair a [`History`](schism_history::history::History). It also gets the number of events so far.
@@ -192,20 +195,7 @@ impl<'a, N: Node> Nodes<'a, N> {
         recording: Recording,
         mode: RunMode<'a>,
     ) -> Trace<N> {
-        let mut simulator = self.simulator(schedule, recording);
-        match mode {
-            RunMode::Whole => {}
-            RunMode::Quiescing(steps) => simulator.quiesce_steps = Some(steps),
-            RunMode::EndingEarly(judge) => simulator.early_judge = Some(judge),
-            RunMode::UpTo(events) => simulator.events_max = simulator.events_max.min(events),
-            RunMode::Sabotaged(sabotage) => simulator.sabotage = Some(sabotage),
-            RunMode::SyncedSetUp => simulator.syncs_set_up = true,
-            RunMode::Withholding(messages) => simulator.withheld = messages.to_vec(),
-            RunMode::Captured(capture) => simulator.capture = Some(capture),
-            RunMode::Inspected(what, result) => return simulator.run_inspected(what, result),
-            RunMode::Continuation { last, seed } => return simulator.continue_after(last, seed),
-        }
-        simulator.run()
+        guard_run(schedule, || self.simulator(schedule, recording).run(mode))
     }
 }
 
@@ -382,7 +372,19 @@ impl<'a, N: Node> Simulator<'a, N> {
         }
     }
 
-    fn run(mut self) -> Trace<N> {
+    fn run(mut self, mode: RunMode<'a>) -> Trace<N> {
+        match mode {
+            RunMode::Whole => {}
+            RunMode::Quiescing(steps) => self.quiesce_steps = Some(steps),
+            RunMode::EndingEarly(judge) => self.early_judge = Some(judge),
+            RunMode::UpTo(events) => self.events_max = self.events_max.min(events),
+            RunMode::Sabotaged(sabotage) => self.sabotage = Some(sabotage),
+            RunMode::SyncedSetUp => self.syncs_set_up = true,
+            RunMode::Withholding(messages) => self.withheld = messages.to_vec(),
+            RunMode::Captured(capture) => self.capture = Some(capture),
+            RunMode::Inspected(what, result) => return self.run_inspected(what, result),
+            RunMode::Continuation { last, seed } => return self.continue_after(last, seed),
+        }
         self.start_all_nodes();
         self.run_to_end()
     }
@@ -594,7 +596,7 @@ impl<'a, N: Node> Simulator<'a, N> {
 
     #[inline(always)]
     fn enqueue(&mut self, at: Time, lane: Lane, event: QueuedEvent<N>) {
-        assert!(at >= self.now, "a bug in Schism: an event is queued for the past");
+        invariant!(at >= self.now, "an event is queued for the past");
         self.queue.insert(at, lane, event);
     }
 

@@ -2,6 +2,7 @@
 //! run in real time use this state, so a partition has one meaning everywhere.
 
 use schism_core::fault::{Fault, Target};
+use schism_core::invariant;
 use schism_history::id::NodeId;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -263,6 +264,7 @@ impl LinkState {
         flap.down = !flap.down;
         for link in &flap.links {
             let cut = &mut self.cut[*link];
+            invariant!(flap.down || *cut >= FLAP, "a flapping link recovers without having failed");
             *cut = if flap.down { *cut + FLAP } else { *cut - FLAP };
         }
         true

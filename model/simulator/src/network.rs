@@ -4,6 +4,7 @@
 
 use super::LinkState;
 use schism_core::fault::{FaultKind, LinkFault};
+use schism_core::invariant;
 use schism_core::schedule::{Noise, Timing};
 use schism_history::id::NodeId;
 use schism_history::seed::Seed;
@@ -116,6 +117,7 @@ impl<T> Network<T> {
 
     /// Stores a message of a held link.
     pub(crate) fn hold_message(&mut self, from: NodeId, to: NodeId, message: T) {
+        invariant!(self.links.is_held(from, to), "a link that is not held keeps a message");
         let link = self.link(from, to);
         self.held.entry(link).or_default().push(message);
     }
@@ -153,6 +155,10 @@ impl<T> Network<T> {
     /// those of held links, then those that waited to be overtaken, then those in queues.
     pub(crate) fn end_all_faults(&mut self) -> Vec<T> {
         self.marks.clear();
+        invariant!(
+            self.held.keys().all(|link| self.links.held.contains(link)),
+            "a released link has kept its messages"
+        );
         self.links.end_all_faults();
         let held = std::mem::take(&mut self.held);
         let mut messages: Vec<T> = held.into_values().flatten().collect();

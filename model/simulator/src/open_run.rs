@@ -1,7 +1,7 @@
 //! A run whose steps are chosen while it goes on, so that a generator can place faults at the events
 //! that it sees. The same steps, written as a schedule without noise, give the same run.
 
-use super::{Nodes, Op, Operator, Recording, Simulator};
+use super::{Nodes, Op, Operator, Recording, Simulator, guard_run};
 use schism_core::fault::{Fault, Target};
 use schism_core::node::{Node, Role};
 use schism_core::schedule::{Action, Schedule, Step, When};
@@ -51,8 +51,10 @@ impl<N: Node> Nodes<'_, N> {
             .push(Step { when: When::At(Time::ZERO), action: Action::Fault(Fault::Heal) });
         let mut simulator = self.simulator(&schedule, Recording::default());
         simulator.behaviours.landmarks = Some(Box::default());
-        simulator.start_all_nodes();
-        direct(&mut simulator);
+        guard_run(&format_args!("# The search chose the steps during this run.\n{header}"), || {
+            simulator.start_all_nodes();
+            direct(&mut simulator);
+        });
         std::mem::take(&mut simulator.trace.remarks.sightings)
     }
 }

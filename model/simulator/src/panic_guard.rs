@@ -72,7 +72,7 @@ fn install() {
     });
 }
 
-/// Calls into the code under test and catches its panics.
+/// Calls into the code under test and catches its panics, but not those of Schism's own invariants.
 #[inline]
 pub(crate) fn catch_panic<R>(code: impl FnOnce() -> R) -> Result<R, CallFailure> {
     install();
@@ -84,7 +84,7 @@ pub(crate) fn catch_panic<R>(code: impl FnOnce() -> R) -> Result<R, CallFailure>
     campaign::count_node_call();
     GUARDED.set(false);
     result.map_err(|payload| {
-        let payload = match payload.downcast::<Unreliable>() {
+        let payload = match schism_core::invariant::pass_on(payload).downcast::<Unreliable>() {
             Ok(unreliable) => return CallFailure::Unreliable(unreliable.0),
             Err(other) => other,
         };

@@ -12,6 +12,7 @@ use schism_core::disk::ChangedLogs;
 use schism_core::expectation::NodeStatus;
 use schism_core::fault::{CrashPoint, EffectKind, KeptData, Standing};
 use schism_core::group::GroupRoles;
+use schism_core::invariant;
 use schism_core::node::{Effect, Event, Io, Node, Role};
 use schism_core::sabotage::Sabotage;
 use schism_core::secrets::Secrets;
@@ -223,10 +224,10 @@ impl<N: Node> Simulator<'_, N> {
             schism_core::disk::StoredFiles::has_first_rules_on(self.schedule.kernel());
         let process = self.process(id);
         process.io.stored_files.has_first_rules = has_first_rules;
-        assert!(process.is_down(), "a bug in Schism: a node that is up starts again");
-        assert!(
+        invariant!(process.is_down(), "a node that is up starts again");
+        invariant!(
             process.timers.is_empty() && process.waiting.is_empty(),
-            "a bug in Schism: events of a node's last life are left"
+            "events of a node's last life are left"
         );
         let incarnation = process.io.incarnation;
         process.io.now = process.clock.reading_at(now);
@@ -278,7 +279,7 @@ impl<N: Node> Simulator<'_, N> {
         let process = &mut self.processes[id.index()];
         if process.is_down() {
             // Only a node that panicked while it started is down without a new incarnation.
-            assert!(self.end.is_some(), "a bug in Schism: an event reaches a node that is down");
+            invariant!(self.end.is_some(), "an event reaches a node that is down");
             return;
         }
         if process.is_blocked()
@@ -510,7 +511,7 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Takes a process down. Data that it had not written yet is lost.
     pub(crate) fn go_down(&mut self, id: NodeId, cause: DownCause) {
-        assert!(!self.process(id).is_down(), "a bug in Schism: a node goes down twice");
+        invariant!(!self.process(id).is_down(), "a node goes down twice");
         self.end_process(id, cause);
         let process = &mut self.processes[id.index()];
         process.paused = false;
@@ -636,7 +637,7 @@ impl<N: Node> Simulator<'_, N> {
             Effect::Disarm(timer) => self.process(id).timers.retain(|armed| armed.id != timer),
             Effect::Write { file, upto } => self.write(id, file, upto),
             Effect::Sync { file, upto, token, is_directory } => {
-                self.sync(id, (file, upto), token, is_directory)
+                self.sync(id, (file, upto), token, is_directory);
             }
             Effect::PartialSync { file, upto, kept_percent } => {
                 let files = &self.process(id).io.stored_files;
@@ -700,8 +701,11 @@ impl<N: Node> Simulator<'_, N> {
         }
         let incarnation = self.process(id).io.incarnation;
         if self.records_events() {
-            let name = self.process(id).io.stored_files.name(file).to_owned();
-            self.record(Some(self.order), Some(id), || EventKind::Synced(name));
+            let files = &self.process(id).io.stored_files;
+            if !is_directory || files.has(file) {
+                let name = files.name(file).to_owned();
+                self.record(Some(self.order), Some(id), || EventKind::Synced(name));
+            }
             self.record_file_operations(id, &effect());
         }
         if let Some(token) = token {

@@ -67,7 +67,7 @@ pub fn run_to_state<N: Node>(
 
 impl<'a, N: Node> Nodes<'a, N> {
     pub fn run_to_state(self, schedule: &'a Schedule<Op<N>>, recording: Recording) -> RunState<N> {
-        self.run_steps(schedule, recording).into_run_state()
+        super::guard_run(schedule, || self.run_steps(schedule, recording).into_run_state())
     }
 
     pub fn run_and_pause(
@@ -75,7 +75,7 @@ impl<'a, N: Node> Nodes<'a, N> {
         schedule: &'a Schedule<Op<N>>,
         recording: Recording,
     ) -> PausedRun<N> {
-        let mut simulator = self.run_steps(schedule, recording);
+        let mut simulator = super::guard_run(schedule, || self.run_steps(schedule, recording));
         let messages = if simulator.end.is_some() { Vec::new() } else { simulator.messages() };
         let (syncs, timers) = (simulator.pending_syncs(), simulator.timers());
         simulator.end.get_or_insert(End::Open);

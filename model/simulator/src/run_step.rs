@@ -6,6 +6,7 @@ use super::{ClaimGuard, DeferredAction, GuardedNode, Op, Simulator};
 use schism_core::expectation::{ActiveExpectation, Expectation, ExpectationWindow, Load};
 use schism_core::fault::{CrashPoint, Fault, KeptData, RegionFault, Target, is_version_change};
 use schism_core::group::GroupRoles;
+use schism_core::invariant;
 use schism_core::node::{Event, Node, Role};
 use schism_core::schedule::Action;
 use schism_history::id::NodeId;
@@ -171,10 +172,7 @@ impl<N: Node> Simulator<'_, N> {
         if let Action::Fault(fault) = &self.schedule.steps[step].action
             && let Some(kind) = fault.kind()
         {
-            assert!(
-                self.schedule.claim.includes(kind),
-                "a bug in Schism: `{fault}` is outside the fault model"
-            );
+            invariant!(self.schedule.claim.includes(kind), "`{fault}` is outside the fault model");
             self.trace.counts.faults[kind as usize] += 1;
             if self.has_expectations {
                 let at = self.moment();

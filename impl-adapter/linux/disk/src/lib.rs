@@ -8,6 +8,8 @@ mod content;
 mod disk;
 mod faults;
 mod image;
+#[doc(hidden)]
+pub mod invariant;
 mod journal;
 mod operation;
 mod platform;

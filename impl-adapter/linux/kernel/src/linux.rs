@@ -44,6 +44,7 @@ mod names;
 mod network;
 mod options;
 mod pace;
+mod panics;
 mod pidfd;
 mod pipes;
 mod poll;

@@ -157,3 +157,28 @@ pub(crate) fn shorten(mut lines: Vec<String>) -> Vec<String> {
     }
     lines
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_named_without_the_number_and_the_life_of_its_log() {
+        let write = Operation::Write { file: 3, offset: 8, bytes: vec![0; 4] };
+        let bytes = [Operation::time_mark(5).encode(), write.encode()].concat();
+        let wal = || "wal".to_owned();
+        assert_eq!(
+            decode_operations("wal#3~1", Some(&bytes)),
+            [FileOperation::Write { file: wal(), bytes: 8..12 }]
+        );
+        assert_eq!(
+            decode_operations("wal#3~1:ranges", None),
+            [FileOperation::Sync { file: wal() }]
+        );
+        let unlink = Operation::Unlink { directory: 0, name: "wal".into() }.encode();
+        assert_eq!(
+            decode_operations("names~1", Some(&unlink)),
+            [FileOperation::Remove { name: wal() }]
+        );
+    }
+}

@@ -9,6 +9,7 @@ use super::DiskError;
 use super::creations::Creations;
 use super::directory::{DIRECTORY, Directory};
 use crate::fault::{DiskFault, FileOperation, FilePattern, KeptData, KeptPages};
+use crate::invariant;
 use schism_history::seed::Seed;
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -391,13 +392,20 @@ impl StoredFiles {
 
     /// Carries out a write effect: from now on the data survives a process crash.
     pub fn mark_written(&mut self, file: usize, upto: usize) {
-        self.files[file].written = upto;
+        let file = &mut self.files[file];
+        invariant!(
+            (file.written..=file.len()).contains(&upto),
+            "a write to `{}` is out of order",
+            file.name
+        );
+        file.written = upto;
         self.update_copies();
     }
 
     /// Carries out a sync effect: from now on the data survives a power loss.
     pub fn mark_synced(&mut self, file: usize, upto: usize) {
         if let Some(file) = self.files.get_mut(file) {
+            invariant!(upto <= file.written, "a sync of `{}` covers unwritten data", file.name);
             file.synced = file.synced.max(upto);
         }
         self.update_copies();
@@ -430,6 +438,11 @@ impl StoredFiles {
     /// Drops everything whose write effect was not carried out before the process crashed.
     pub fn crash(&mut self) {
         for file in &mut self.files {
+            invariant!(
+                file.synced <= file.written && file.written <= file.len(),
+                "the lengths of `{}` contradict each other",
+                file.name
+            );
             file.truncate(file.written);
         }
         self.creations.crash(self.files.iter().map(File::len).sum());
@@ -459,6 +472,11 @@ impl StoredFiles {
                 }
                 _ => (file.past_holes(file.kept_len(kept)), Vec::new()),
             });
+            invariant!(
+                len >= file.synced || self.power_loser.is_some(),
+                "a power loss takes synced data of `{}`",
+                file.name
+            );
             if describes && self.power_loser.is_none() && len < file.len() {
                 changed.lost.extend(match (&names[index], &file.content) {
                     (Some(name), Content::Log(_)) => Some(format!(

@@ -2,6 +2,7 @@
 //! bandwidth and a queue.
 
 use schism_core::fault::{LinkFault, Overflow};
+use schism_core::invariant;
 use schism_history::seed::Seed;
 use schism_history::time::{Time, micros};
 use std::collections::VecDeque;
@@ -64,6 +65,10 @@ impl<T> LinkFaultState<T> {
                     self.next_free = now + send_interval(per_second);
                     return Admission::Passes(message, delay);
                 }
+                invariant!(
+                    overflow == Overflow::Block || self.queue.len() <= queue as usize,
+                    "the queue of a link has outgrown its limit"
+                );
                 let full = self.queue.len() >= queue as usize;
                 match overflow {
                     Overflow::DropNewest if full => return Admission::Lost(message),

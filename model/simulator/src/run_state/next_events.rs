@@ -3,7 +3,7 @@
 
 use super::super::event_queue::{DeferredAction, QueuedEvent};
 use super::super::manual_steps::LinkEnd;
-use super::super::{Boot, Nodes, Op, Recording, Simulator, trace_recorder};
+use super::super::{Boot, Nodes, Op, Recording, Simulator, guard_run, trace_recorder};
 use schism_core::fault::{Endpoint, ManualStep};
 use schism_core::node::Node;
 use schism_core::schedule::Schedule;
@@ -55,7 +55,9 @@ impl<'a, N: Node> Nodes<'a, N> {
         schedule: &'a Schedule<Op<N>>,
         max: usize,
     ) -> (Vec<LoopIteration>, bool) {
-        collect_iterations(self.simulator(schedule, Recording::default()), max)
+        guard_run(schedule, || {
+            collect_iterations(self.simulator(schedule, Recording::default()), max)
+        })
     }
 }
 

@@ -1,6 +1,7 @@
 //! Keeps the changes of names that are not durable, and decides which of them a sync makes durable.
 
 use crate::image::{Image, Names};
+use crate::invariant;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 
@@ -122,6 +123,11 @@ impl NameChanges {
         let change =
             NameChange { number: self.count, entries, files, with_mode, saved_by, is_logged };
         change.apply(current);
+        // A sync finds the changes that it covers by a binary search.
+        invariant!(
+            self.pending.last().is_none_or(|last| last.number < change.number),
+            "the unsynced changes of names are out of order"
+        );
         self.pending.push(change);
         self.count += 1;
     }

@@ -14,6 +14,7 @@ use super::unix::UnixSocket;
 use super::{CallResult, Kernel, fail};
 use crate::Stream;
 use libc::{EBADF, EINVAL};
+use schism_files_core::invariant;
 use schism_linux_trap::{Errno, Pointer};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::{Index, IndexMut};
@@ -109,6 +110,13 @@ pub(super) struct Object {
     pub watches: Vec<Watch>,
     pub signals: IoSignals,
     references: u32,
+}
+
+impl Object {
+    /// Whether a descriptor, a blocked call or a message keeps it open.
+    pub(super) const fn is_referenced(&self) -> bool {
+        self.references > 0
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -208,7 +216,9 @@ impl Descriptors {
             return Ok(object);
         }
         let slot = self.tables.get(&self.current).and_then(|it| *it.get(descriptor.0 as usize)?);
-        Ok(slot.ok_or(EBADF)?.object)
+        let object = slot.ok_or(EBADF)?.object;
+        invariant!(self[object].is_referenced(), "a descriptor has outlived its object");
+        Ok(object)
     }
 
     /// The descriptors of a process with their objects.
@@ -276,8 +286,9 @@ impl Kernel {
     /// Closes an object if this was the last reference to it.
     pub(super) fn release(&mut self, id: ObjectId) {
         let object = &mut self.descriptors[id];
+        invariant!(object.is_referenced(), "an object is released more often than it was held");
         object.references -= 1;
-        if object.references > 0 {
+        if object.is_referenced() {
             return;
         }
         object.watches = Vec::new();
@@ -315,7 +326,8 @@ impl Kernel {
 
     pub(super) fn close_all_descriptors(&mut self) {
         self.close_each(&|_, _| true);
-        self.descriptors.tables.remove(&self.descriptors.current);
+        let table = self.descriptors.tables.remove(&self.descriptors.current).unwrap_or_default();
+        invariant!(table.iter().all(Option::is_none), "a process ends with an open descriptor");
     }
 
     /// close_range(2).

@@ -11,7 +11,7 @@ use super::freeze::frozen_folder;
 
 use super::lives::SNAPSHOTS_MAX;
 use super::used_files::{FileUse, add_uses};
-use super::{Kernel, Random};
+use super::{Kernel, Random, panics};
 use crate::sampling::{IS_CANCELLED, SAMPLER, Sample};
 use crate::{Boot, Clocks, Command, EndlessLoop, Input, Nanoseconds, Output, Step};
 use ahead::EarlyStep;
@@ -344,7 +344,7 @@ impl Instance {
 
     pub(super) fn wait_for_progress(&mut self) -> io::Result<Progress> {
         loop {
-            match self.channel.receive()? {
+            match self.channel.receive().map_err(|it| panics::explain(it, &self.folder.path))? {
                 Reply::Step(step, killed_hosts, reached) => {
                     self.reached.extend(reached);
                     killed_hosts.into_iter().for_each(|host| self.hosts.reap(host));
@@ -403,7 +403,8 @@ fn serve(mut kernel: Kernel) {
 }
 
 fn serve_life(kernel: &mut Kernel, channel: &mut Channel<impl Read, impl Write>) -> io::Result<()> {
-    let folder = channel.receive()?;
+    let folder: PathBuf = channel.receive()?;
+    panics::save_messages(&folder);
     let (boot, program, blocks): (_, _, Vec<Block>) = channel.receive()?;
     kernel.begin_life(Boot { folder, files: blocks::load(blocks)?, ..boot });
     match program {

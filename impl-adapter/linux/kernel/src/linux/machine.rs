@@ -223,6 +223,7 @@ impl Machine {
         let request = encode(&Request::Step(clocks, inputs.into(), horizon));
         let mut step = request.and_then(|request| self.request(&request)).unwrap_or_else(|error| {
             self.stage = Stage::Lost;
+            super::panics::report(&error);
             let reason = match error.kind() {
                 ErrorKind::InvalidData => {
                     format!("behaved differently in two starts with the same events, {error}")

@@ -170,6 +170,10 @@ impl Kernel {
     }
 
     pub(super) fn remove_socket(&mut self, id: ObjectId) {
+        schism_files_core::invariant!(
+            !self.descriptors[id].is_referenced(),
+            "an open socket is removed"
+        );
         self.descriptors[id].body = Body::Closed;
         self.network.sockets.retain(|other| *other != id);
     }
@@ -203,6 +207,7 @@ impl Kernel {
         connection.has_nagle =
             self.faults.has_nagle() && !socket.options.is_on(libc::IPPROTO_TCP, libc::TCP_NODELAY);
         let result = change(connection, &mut self.choices);
+        connection.assert_invariants();
         for packet in connection.packets.drain(..) {
             self.network.send(packet);
         }

@@ -6,6 +6,7 @@ use super::{MILLISECOND, NEVER, Random, SECOND};
 use crate::packet::{Header, SegmentKind, Tag};
 use crate::{Nanoseconds, Packet};
 use acknowledgements::AckPolicy;
+use schism_files_core::invariant;
 use schism_linux_trap::Errno;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -209,6 +210,27 @@ impl Connection {
             }
             self.notice_room();
         }
+    }
+
+    /// Asserts what holds after each operation. It takes constant time.
+    pub(super) fn assert_invariants(&self) {
+        invariant!(self.in_flight <= self.outgoing.len(), "TCP counts a segment that it lacks");
+        if let Some(last) = self.outgoing.back() {
+            let end = last.position + last.bytes.len().max(1) as u64;
+            invariant!(end == self.written, "TCP's segments end before or after its stream");
+            invariant!(self.phase == Phase::Open, "a connection that is not open has data to send");
+            invariant!(self.retry_at != NEVER, "TCP would never repeat unacknowledged data");
+        }
+        let has_gap = self.early.first_key_value().is_none_or(|(first, _)| *first > self.received);
+        invariant!(has_gap, "TCP withholds data that has arrived in order");
+        invariant!(
+            self.is_read_closed || !self.has_peer_finished,
+            "a stream goes on after its end"
+        );
+        invariant!(
+            self.phase != Phase::Closed || (self.is_read_closed && self.is_write_closed),
+            "a closed connection can still be used"
+        );
     }
 
     fn is_local(&self) -> bool {
@@ -587,9 +609,11 @@ impl Connection {
     }
 
     fn receive_acknowledgement(&mut self, header: Header) {
+        invariant!(header.received <= self.written, "TCP acknowledges data that was never written");
         if header.received > self.acknowledged {
             self.acknowledged = header.received;
             while self.outgoing.front().is_some_and(|it| it.position < header.received) {
+                invariant!(self.in_flight > 0, "TCP acknowledges a segment that was never sent");
                 self.outgoing.pop_front();
                 self.in_flight -= 1;
             }
