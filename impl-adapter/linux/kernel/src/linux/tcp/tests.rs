@@ -49,6 +49,7 @@ impl Network {
     }
 
     fn carry_packets(&mut self) {
+        self.ends.iter().for_each(Connection::assert_invariants);
         for sender in [CLIENT, SERVER] {
             for packet in std::mem::take(&mut self.ends[sender].packets) {
                 let is_lost = self.random.below(100) < self.loss;
