@@ -8,7 +8,7 @@
 //! The kernel does not depend on the simulator, so its crate has a link to this file.
 
 /// For each version from 1, the format of the schedules that were saved on it. Older formats mean version 1.
-const FORMATS: &[u32] = &[4, 5, 6, 7, 8, 9, 10];
+const FORMATS: &[u32] = &[4, 5, 6, 7, 8, 9];
 
 /// How a behaviour relates to the one that it has replaced.
 enum Change {
@@ -153,7 +153,7 @@ behaviours! {
     /// A final read is repeated after the settle time if a replica that lags would give the same answer.
     6 => Correction RecurringAnswers,
     /// Only the sync of a directory counts as one, and not that of a file which also makes the file's name durable.
-    7 => Timing DirectorySyncs,
+    6 => Timing DirectorySyncs,
 }
 
 /// A version of the simulated kernel. The default is the latest.
