@@ -77,6 +77,17 @@ fn each_known_schedule_fails_on_its_mutant_and_passes_on_the_healthy_cluster() {
 }
 
 #[test]
+fn a_failure_that_a_client_sees_gets_no_advice_to_turn_its_rule_off() {
+    let known = include_str!("../impl-adapter/raft/known/PM08.schedule");
+    let search = ["check", "mutant:ack-on-propose", "--seed", "1", "--no-save"];
+    for (code, out, err) in [schism(&search), schism_with_input(&["replay", "-"], known)] {
+        assert!(code == 1 && out.contains("also      breaks linearizable"), "{out}{err}");
+        assert!(out.contains("rule      A write that was acknowledged"), "{out}");
+        assert!(!out.contains("reporting mistake") && !out.contains("skip_clause"), "{out}");
+    }
+}
+
+#[test]
 fn all_healthy_targets_pass_random_cases() {
     let targets = [
         "raft-rs",

@@ -150,11 +150,11 @@ fn writes_must_go_on_succeeding() {
 fn one_late_recovery_is_no_failure_but_many_prevent_a_pass() {
     let report =
         replay(Bug::Sulks, "crashes; @0ms crash n3; @+1ms available majority within 1s").report;
-    assert!(report.contains("passes now"), "{report}");
+    assert!(report.contains(" passes; "), "{report}");
     assert!(report.contains("1 of 1 check of `available` took longer than claimed"), "{report}");
     let report =
         replay(Bug::Sulks, "crashes; @0ms crash n3; @+1ms available majority within 1360ms").report;
-    assert!(report.contains("passes now") && !report.contains("took longer"), "{report}");
+    assert!(report.contains(" passes; ") && !report.contains("took longer"), "{report}");
     let result = claiming(Bug::Sulks, "pauses", "majority within 1s");
     assert!(result.report.contains("which is too often for chance"), "{}", result.report);
     let result = claiming(Bug::Sulks, "pauses", "majority within 5s");
@@ -170,7 +170,7 @@ fn the_nodes_that_stay_away_keep_only_the_faults_that_the_claim_bears() {
             "n1 and n2 had no fault and could reach each other. n3 was cut off.",
         ),
         // n2 still reaches all nodes, and the client finds it.
-        ("partitions; @0ms cut n3 -> n1", "despite partial-cuts", "passes now"),
+        ("partitions; @0ms cut n3 -> n1", "despite partial-cuts", " passes; "),
         (
             "partitions; @0ms cut n3 -> n1",
             "despite one-way-cuts",
@@ -187,11 +187,7 @@ fn the_nodes_that_stay_away_keep_only_the_faults_that_the_claim_bears() {
             "n1 and n3 had no fault and could reach each other. n2 was paused.",
         ),
         ("crashes partitions down:1; @0ms crash n1; @+1ms isolate n2", "", "n1 was down."),
-        (
-            "holds slowness; @0ms hold n1 -> n2; @0ms disk n3 is slow by 9s for 60s",
-            "",
-            "passes now",
-        ),
+        ("holds slowness; @0ms hold n1 -> n2; @0ms disk n3 is slow by 9s for 60s", "", " passes; "),
     ] {
         let steps = format!("{steps}; @+1ms available majority within 1s {despite}");
         let report = replay(Bug::NeedsAll, &steps).report;
@@ -203,9 +199,9 @@ fn the_nodes_that_stay_away_keep_only_the_faults_that_the_claim_bears() {
 fn with_each_node_one_that_serves_cannot_hide_another() {
     let steps = "pauses; @0ms pause n3; @+1ms available majority within 1s";
     for (bug, words, expected) in [
-        (Bug::RefusesAtN2, "", "passes now"),
+        (Bug::RefusesAtN2, "", " passes; "),
         (Bug::RefusesAtN2, "with each-node", "on, at n2 no write succeeded"),
-        (Bug::None, "with each-node", "passes now"),
+        (Bug::None, "with each-node", " passes; "),
     ] {
         let report = replay(bug, &format!("{steps} {words}")).report;
         assert!(report.contains(expected), "{report}");

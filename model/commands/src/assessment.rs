@@ -5,7 +5,7 @@ use crate::json::json_object;
 use crate::matrix::{describe_phases, recovery_score};
 use schism::check::CheckVerdict;
 use schism::experiment::{Experiment, IntervalFigures, Phases, RunProfile};
-use schism::explain::{format_duration, labelled};
+use schism::explain::{Report, ReportTopic, format_duration, labelled};
 use schism::judge::metric_limit::{format_millis, format_percent};
 use schism::measurements::{Measurements, share};
 use schism::metric::{Bound, Metric, MetricLimit};
@@ -149,15 +149,16 @@ impl<'a> Assessment<'a> {
     }
 
     /// The lines of a report.
-    pub(crate) fn report(&self) -> String {
+    pub(crate) fn add_to(&self, report: &mut Report) {
         let Phases { before, during, after, .. } = self.phases;
-        let mut lines = Vec::new();
+        report.add_blank_line();
         for (label, figures) in [("baseline", before), ("during", during), ("after", after)] {
-            lines.extend(labelled(label, &describe(figures), 3));
+            report.add_labelled(ReportTopic::Other(label), &describe(figures), 3);
         }
-        lines.extend(labelled("score", &self.summary(), 1));
-        lines.extend(self.advice.iter().flat_map(|advice| labelled("advice", advice, 4)));
-        lines.join("\n")
+        report.add_labelled(ReportTopic::Other("score"), &self.summary(), 1);
+        for advice in &self.advice {
+            report.add_labelled(ReportTopic::Other("advice"), advice, 4);
+        }
     }
 
     pub(crate) fn json(&self) -> impl Serialize + use<> {

@@ -22,7 +22,7 @@ use schism::campaign::Shard;
 use schism::check::{CheckReport, CheckVerdict, Stopwatch, TimeKind};
 use schism::counterexample::PathStats;
 use schism::error::Error;
-use schism::explain::format_number;
+use schism::explain::{Report, ReportTopic, format_number};
 use schism::fault::FaultKind;
 use schism_protocols::coverage_report;
 use schism_protocols::raft::coverage::{Coverage, CoverageRow};
@@ -84,8 +84,8 @@ pub(crate) fn check(
                         Coverage::from_numbers(covered).table(&models.reachable(bounds))
                     });
                     let next = next_steps(&checked, &options);
-                    let text = report(&checked, coverage.as_deref(), console.is_verbose, &next);
-                    console.print(&unprinted_part(&checked, &text, &printed, console))?;
+                    let report = report(&checked, coverage.as_deref(), console.is_verbose, &next);
+                    console.print(&unprinted_part(&checked, &report, &printed, console))?;
                     let exit = Exit::of(checked.verdict, &options.stop);
                     (CheckResult { coverage, ..CheckResult::new(checked) }, exit)
                 }
@@ -113,15 +113,16 @@ pub(crate) fn check(
 /// The rest of a report whose start is `printed` already. Tables that the user asked for are not abridged.
 fn unprinted_part(
     checked: &CheckReport,
-    text: &str,
+    report: &Report,
     printed: &str,
     console: &Console<'_, '_>,
 ) -> String {
     let has_tables = checked.tally.measures.is_some() || checked.tally.coverage.is_some();
+    let text = report.text();
     match text.strip_prefix(printed).filter(|_| !printed.is_empty()) {
         Some(rest) => rest.trim_start_matches('\n').to_owned(),
-        None if has_tables && checked.verdict == CheckVerdict::Pass => text.to_owned(),
-        None => console.abridge_result(text, checked),
+        None if has_tables && checked.verdict == CheckVerdict::Pass => text,
+        None => console.abridge(report, checked.verdict),
     }
 }
 
@@ -305,9 +306,9 @@ pub(crate) fn search(
         bar.suspend(|| console.borrow_mut().print_note(line));
     };
     let on_report = &mut |checked: &CheckReport| {
-        let text = checked.report.trim_end();
-        first.get_or_insert_with(|| text.to_owned());
-        let text = console.borrow().abridge_result(text, checked);
+        let report = checked.entries();
+        first.get_or_insert_with(|| report.text());
+        let text = console.borrow().abridge(&report, checked.verdict);
         // Ignore write errors: printing the end of the result reports them.
         let _ = bar.suspend(|| console.borrow_mut().print(&format!("{text}\n")));
     };
@@ -430,27 +431,33 @@ fn report(
     coverage: Option<&[CoverageRow]>,
     verbose: bool,
     next: &str,
-) -> String {
-    let coverage =
-        coverage.map_or(String::new(), |rows| format!("\n{}", coverage_report(rows).trim_end()));
-    let corpus = statistics::corpus_line(checked).unwrap_or_default();
-    if !verbose && !checked.summary.is_empty() {
-        return format!("{}{coverage}{corpus}\n  next      {next}", checked.summary.trim_end());
+) -> Report {
+    let is_summary = !verbose && !checked.summary.is_empty();
+    let mut report = if is_summary { checked.summary_entries().clone() } else { checked.entries() };
+    if let Some(rows) = coverage {
+        report.add_text(ReportTopic::Text, coverage_report(rows).trim_end());
     }
-    let mut report = format!("{}{coverage}", checked.report.trim_end());
+    if is_summary {
+        statistics::add_corpus(&mut report, checked);
+        report.add_line(ReportTopic::Next, next);
+        return report;
+    }
     if checked.verdict == CheckVerdict::Pass {
         let unit = if checked.tally.paths.is_some() { "paths" } else { "cases" };
         let rate = match cases_per_second(checked) {
             rate @ ..10.0 => format!("{rate:.2}"),
             rate => format_number(rate as u64),
         };
-        report.push_str(&format!("\n  speed     {rate} {unit} a second"));
+        report.add_line(ReportTopic::Other("speed"), &format!("{rate} {unit} a second"));
     }
     if checked.tally.paths.is_none() {
-        report.push_str(&format!("\n  seed      {}", checked.seed));
+        report.add_line(ReportTopic::Other("seed"), &checked.seed.to_string());
     }
-    report.push_str(&corpus);
-    report.extend(statistics::episode_table(checked).filter(|_| verbose));
+    statistics::add_corpus(&mut report, checked);
+    if let Some(table) = statistics::episode_table(checked).filter(|_| verbose) {
+        report.add_blank_line();
+        report.add_text(ReportTopic::Text, &table);
+    }
     report
 }
 

@@ -13,7 +13,7 @@ use schism::check::{
     CheckReport, CheckVerdict, Confirmation, NeighbourStats, ReplayResult, TimeKind,
 };
 use schism::error::Error;
-use schism::explain::{format_number, labelled};
+use schism::explain::{Note, Report, ReportTopic, format_number};
 use serde::Serialize;
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ pub(crate) fn confirm(
     let store = RunStore::open(cli, "confirm", &args.store, !args.no_save)?;
     let save = (!args.no_save).then(|| args.save.clone());
     let command = input.replay_command(&args.schedule, &args.similar.limits, program);
-    let (output, stop) = ((&*command, Presentation::of(console)), cli.stop_flag());
+    let (output, stop) = ((&command, Presentation::of(console)), cli.stop_flag());
     let Target(mut check) =
         entry.target.for_similar(&args.similar, entry.is_system, output, &stop).saving_in(save);
     let is_virtual = input.saved.failure.is_some() && input.saved.time() == Some(TimeKind::Virtual);
@@ -58,9 +58,9 @@ pub(crate) fn confirm(
     let bar = ProgressBar::new(console.is_terminal(), &entry.name, total, None);
     let bar = if entry.is_system { bar.with_lines("similar") } else { bar };
     let progress = &mut |done| bar.set_count(done);
-    let confirmed = check.confirm_with_cautions(&input.saved, input.file, progress);
+    let confirmed = check.confirm_with_entries(&input.saved, input.file, progress);
     bar.finish();
-    let (confirmed, cautions) = match confirmed {
+    let (confirmed, entries) = match confirmed {
         Ok(confirmed) => confirmed,
         Err(error) => {
             let unread = unread_confirmation(&entry.name, error.clone());
@@ -68,24 +68,25 @@ pub(crate) fn confirm(
             return Err(error.with_context(format!("{} cannot be confirmed", input.name)).into());
         }
     };
-    let text = report(&confirmed, &cautions, planned);
-    console.print(&console.abridge(&text, confirmed.verdict))?;
+    let report = report(&confirmed, entries.failure, &entries.cautions, planned);
+    console.print(&console.abridge(&report, confirmed.verdict))?;
     let result = to_json(&input.name, entry, &confirmed, None, None);
     json.write(&result, console);
     let exit = Exit::of(confirmed.verdict, &stop);
-    store.write_report(CheckReport::new(&entry.name), (exit, text), &result, console)?;
+    store.write_report(CheckReport::new(&entry.name), (exit, report.text()), &result, console)?;
     Ok(exit)
 }
 
-fn report(confirmed: &Confirmation, cautions: &[(&str, String)], planned: u64) -> String {
+/// `report` starts with the entries of the failure, if there is one.
+fn report(confirmed: &Confirmation, mut report: Report, cautions: &[Note], planned: u64) -> Report {
     let similar = &confirmed.neighbours;
-    let mut lines = Vec::new();
-    if !confirmed.report.is_empty() {
-        lines.push(format!("{}\n", confirmed.report.trim_end()));
+    let has_failure = !report.is_empty();
+    if has_failure {
+        report.add_blank_line();
     }
-    lines.push(format!("{}: {}", confirmed.name, headline(confirmed)));
-    let mut line = |label: &str, text: &str| lines.extend(labelled(label, text, 6));
-    line("replay", &replay(&confirmed.replayed));
+    report.add_text(ReportTopic::Text, &format!("{}: {}", confirmed.name, headline(confirmed)));
+    let mut line = |topic, text: &str| report.add_labelled(topic, text, 6);
+    line(ReportTopic::Replay, &replay(&confirmed.replayed));
     let tried = format!(
         "{} schedules in {:.1} s: {} fail in the same way, {} in another{}{}",
         format_number(similar.tried),
@@ -95,13 +96,19 @@ fn report(confirmed: &Confirmation, cautions: &[(&str, String)], planned: u64) -
         count_if_any(similar.unknown, " without a verdict"),
         if confirmed.stopped { "; stopped by Ctrl-C" } else { "" },
     );
-    line("similar", &tried);
+    line(ReportTopic::Other("similar"), &tried);
     for (failure, (n, first)) in &similar.failures {
-        line("", &format!("{} {failure}, the first is number {}", format_number(*n), first + 1));
+        line(
+            ReportTopic::Continuation,
+            &format!("{} {failure}, the first is number {}", format_number(*n), first + 1),
+        );
     }
     if similar.idle > 0 {
         let idle = format_number(similar.idle);
-        line("", &format!("in {idle} of those that passed, most steps did nothing"));
+        line(
+            ReportTopic::Continuation,
+            &format!("in {idle} of those that passed, most steps did nothing"),
+        );
     }
     if let Some(bound) = similar.failure_rate_bound() {
         let text = format!(
@@ -109,21 +116,21 @@ fn report(confirmed: &Confirmation, cautions: &[(&str, String)], planned: u64) -
              Hanley and Lippman-Hand 1983)",
             percent(bound)
         );
-        line("bound", &text);
+        line(ReportTopic::Other("bound"), &text);
     }
     if !confirmed.stopped && similar.tried < planned {
         let seconds = TIME_FOR_PROGRAMS.as_secs();
         line(
-            "more",
+            ReportTopic::Other("more"),
             &format!("`--cases {planned}` runs that many; the default aims at {seconds} s"),
         );
     }
     // The report of a failure has its own.
-    for (label, text) in cautions.iter().filter(|_| confirmed.report.is_empty()) {
-        line(label, text);
+    for note in cautions.iter().filter(|_| !has_failure) {
+        report.add_note(note, 6);
     }
-    line("seed", &confirmed.seed.to_string());
-    lines.join("\n")
+    report.add_line(ReportTopic::Other("seed"), &confirmed.seed.to_string());
+    report
 }
 
 fn headline(confirmed: &Confirmation) -> &'static str {

@@ -6,10 +6,10 @@ use anstream::{AutoStream, ColorChoice};
 use clap::builder::styling::{AnsiColor, Style};
 use indicatif::{ProgressDrawTarget, ProgressState, ProgressStyle};
 use schism::campaign::{ReplayRuns, StopFlag};
+use schism::check::CheckVerdict;
 use schism::check::internal::FAILED_SET_UP;
-use schism::check::{CheckReport, CheckVerdict};
 use schism::error::Error;
-use schism::explain::{abridge_failure, abridge_pass, format_number};
+use schism::explain::{Report, format_number};
 use std::cell::Cell;
 use std::io::{ErrorKind, IsTerminal, Read, Write};
 use std::time::Duration;
@@ -186,19 +186,11 @@ impl<'a, 's> Console<'a, 's> {
     }
 
     /// The part of a report to print. A result without a verdict is printed in full, since any line may explain it.
-    pub(crate) fn abridge(&self, report: &str, verdict: CheckVerdict) -> String {
+    pub(crate) fn abridge(&self, report: &Report, verdict: CheckVerdict) -> String {
         match verdict {
-            CheckVerdict::Pass if self.abridges => abridge_pass(report),
-            CheckVerdict::Fail if self.abridges => abridge_failure(report, DETAILS_HINT),
-            _ => report.to_owned(),
-        }
-    }
-
-    /// Like [`Console::abridge`]. It uses the priorities that the result has for the rows of its report.
-    pub(crate) fn abridge_result(&self, report: &str, checked: &CheckReport) -> String {
-        match checked.verdict {
-            CheckVerdict::Fail if self.abridges => checked.abridge_failure(report, DETAILS_HINT),
-            verdict => self.abridge(report, verdict),
+            CheckVerdict::Pass if self.abridges => report.clone().abridge_pass(),
+            CheckVerdict::Fail if self.abridges => report.clone().abridge_failure(DETAILS_HINT),
+            _ => report.text(),
         }
     }
 

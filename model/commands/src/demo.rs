@@ -91,7 +91,7 @@ fn next_steps(program: &Program) -> String {
 fn with_cases(entry: &Entry, cases: u64, program: &Program) -> Target {
     entry
         .target
-        .for_cases(&program.command("replay"), Presentation::default(), &StopFlag::default())
+        .for_cases(&program.replay(), Presentation::default(), &StopFlag::default())
         .with_cases(Some(cases), Some(tour::SEED))
         .with_claim(None)
 }

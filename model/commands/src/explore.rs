@@ -320,8 +320,8 @@ fn serve_nodes(
     if let Some(broken) = &opened.failure {
         console.print(&format!("  broken    {broken}"))?;
         console.print(&format!("  opens at  {address}#/steps/{}", opened.path))?;
-    } else if saved.is_some() {
-        console.print("  held      this schedule passes now")?;
+    } else if let Some(saved) = saved {
+        console.print(&format!("  held      this schedule {}", schism::explain::passes(saved)))?;
     }
     explorer.serve().map_err(|error| CliError::new(format!("cannot listen: {error}")))?;
     Ok(Exit::Passed)

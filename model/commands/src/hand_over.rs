@@ -13,6 +13,7 @@ use crate::program::Program;
 use crate::target::{Entry, ReplayOutput};
 use layout::{FILES, Layout};
 use schism::check::{ReplayResult, SourceFiles, TimeKind};
+use schism::explain::{Report, ReportTopic};
 use schism::html_report::{self, Article};
 use schism::quote;
 use schism::run_folder::FinishedRun;
@@ -29,18 +30,18 @@ const SCRIPT: &str = "replay.sh";
 /// The script prints this, with its current folder and its own path.
 const FOLDER_NOTE: &str = "Paths in the report start at %s. In place of its commands, run: sh %s [explore|shrink] [OPTION...]";
 const DATA: &str = "data";
-/// The labels of the lines of a report that name files and commands of this machine.
-const LOCAL_LABELS: [&str; 10] = [
-    "replay",
-    "debug",
-    "reproduce",
-    "explore",
-    "log",
-    "page",
-    "explain",
-    "shrink",
-    "output",
-    "history",
+/// The entries of a report that name files and commands of this machine.
+const LOCAL_TOPICS: [ReportTopic; 10] = [
+    ReportTopic::Replay,
+    ReportTopic::Debug,
+    ReportTopic::Reproduce,
+    ReportTopic::Explore,
+    ReportTopic::Log,
+    ReportTopic::Page,
+    ReportTopic::Explain,
+    ReportTopic::Shrink,
+    ReportTopic::Output,
+    ReportTopic::History,
 ];
 
 /// A failure that was just replayed.
@@ -51,8 +52,8 @@ pub(crate) struct HandOver<'a> {
     pub entry: &'a Entry,
     pub saved: &'a SavedFailure,
     pub output: &'a ReplayOutput,
-    /// The report as it was printed.
-    pub report: &'a str,
+    /// The full report.
+    pub report: &'a Report,
 }
 
 /// The facts about a folder that its report and the command state.
@@ -126,7 +127,12 @@ impl HandOver<'_> {
         let versions = sources.versions();
         let contents = Contents { versions, copied, with_passwords, verbatim, data, replay };
         write(&folder.join("versions.txt"), &contents.versions_text(self.program))?;
-        write(&folder.join("report.md"), &markdown::report(&article, &contents, self.program))?;
+        let events = self.portable_report().starting_at(ReportTopic::Timeline);
+        let events = layout.shorten(&events.text(), FILES);
+        write(
+            &folder.join("report.md"),
+            &markdown::report(&article, &events, &contents, self.program),
+        )?;
         Ok(contents)
     }
 
@@ -151,15 +157,18 @@ impl HandOver<'_> {
         Ok(format!("`{DATA}` has the files of each node at {at}{start}"))
     }
 
+    /// The report without the entries that are of use only on this machine.
+    fn portable_report(&self) -> Report {
+        let mut report = self.report.clone();
+        LOCAL_TOPICS.into_iter().for_each(|topic| report.remove(topic));
+        report
+    }
+
     /// Writes the schedule, the logs, the history and the page, as a run folder has them.
     fn write_run_files(&self, folder: &Path, layout: &Layout) -> Result<Article, CliError> {
         let checked = &self.output.checked;
-        let is_local = |line: &&str| {
-            LOCAL_LABELS.iter().any(|label| line.starts_with(&format!("  {label:<10}")))
-        };
-        let report: Vec<&str> = self.report.lines().filter(|line| !is_local(line)).collect();
         let mut article = checked.article();
-        article.report = layout.shorten(&report.join("\n"), FILES);
+        article.report = layout.shorten(&self.portable_report().text(), FILES);
         article.commands = vec![("replay", format!("sh {SCRIPT}"))];
         article.paragraphs.iter_mut().for_each(|text| *text = layout.shorten(text, FILES));
         article.data = layout.shorten(&article.data, FILES);

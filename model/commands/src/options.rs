@@ -1,9 +1,10 @@
 //! Writes the options that several commands share into a check, so that later code needs only the check.
 
-use crate::args::{Limits, SimilarSchedules};
+use crate::args::{Limits, NodeCommand, SimilarSchedules};
 use crate::run_store::Presentation;
 use crate::target::Target;
 use schism::campaign::{ReplayRuns, StopFlag};
+use schism::explain::SuggestedCommand;
 use schism::fault::Nemesis;
 use schism::judge::MetricWithinLimit;
 use schism::judge::refines::Refines;
@@ -35,10 +36,15 @@ impl RefinementModel {
 
 impl Target {
     /// A copy whose reports suggest the command `replay`, and that ends its work when `stop` asks.
-    fn for_command(&self, replay: &str, presentation: Presentation, stop: &StopFlag) -> Target {
+    fn for_command(
+        &self,
+        replay: &SuggestedCommand,
+        presentation: Presentation,
+        stop: &StopFlag,
+    ) -> Target {
         let mut target = Target(self.0.clone());
         let settings = &mut target.0.settings;
-        settings.command = Some(replay.to_owned());
+        settings.set_replay_command(replay);
         settings.page = None;
         settings.stop = stop.clone();
         presentation.apply_to(settings);
@@ -48,7 +54,7 @@ impl Target {
     /// A copy that runs one schedule as often as `runs` says.
     pub(crate) fn for_schedule(
         &self,
-        replay: &str,
+        replay: &SuggestedCommand,
         presentation: Presentation,
         stop: &StopFlag,
         runs: &ReplayRuns,
@@ -61,7 +67,7 @@ impl Target {
     /// A copy that runs many cases. Unlike a test, it saves nothing and runs no saved failure until it is told to.
     pub(crate) fn for_cases(
         &self,
-        replay: &str,
+        replay: &SuggestedCommand,
         presentation: Presentation,
         stop: &StopFlag,
     ) -> Target {
@@ -79,7 +85,7 @@ impl Target {
         &self,
         args: &SimilarSchedules,
         is_system: bool,
-        (replay, presentation): (&str, Presentation),
+        (replay, presentation): (&SuggestedCommand, Presentation),
         stop: &StopFlag,
     ) -> Target {
         let cases = args.cases.or(self.max_cases().filter(|_| is_system)).unwrap_or(SIMILAR_CASES);
@@ -149,8 +155,20 @@ impl Target {
 /// The options `--within` and `--refines` as text, for the replay command in a report. Without them
 /// the replay would not show the failure.
 pub(crate) fn limit_arguments(limits: &Limits) -> String {
-    let within =
-        limits.within.iter().map(|limit| format!(" --within {}", quote::shell(&limit.to_string())));
-    let refines = limits.refines.map(|model| format!(" --refines {}", model.name()));
-    within.chain(refines).collect()
+    limit_words(limits).iter().map(|word| format!(" {}", quote::shell(word))).collect()
+}
+
+fn limit_words(limits: &Limits) -> Vec<String> {
+    let within = limits.within.iter().map(|limit| ["--within".to_owned(), limit.to_string()]);
+    let refines = limits.refines.map(|model| ["--refines", model.name()].map(str::to_owned));
+    within.chain(refines).flatten().collect()
+}
+
+/// Adds the options that a replay needs to judge a run as this command does.
+pub(crate) fn with_judging_options(
+    replay: SuggestedCommand,
+    nodes: &NodeCommand,
+    limits: &Limits,
+) -> SuggestedCommand {
+    replay.with_shell_words(&nodes.time.argument()).with_arguments(limit_words(limits))
 }

@@ -1,6 +1,7 @@
 //! Finds out how this program was started, so that the commands it prints work when pasted.
 
 use schism::check::env_var;
+use schism::explain::SuggestedCommand;
 use schism::quote;
 use std::ffi::OsString;
 use std::path::Path;
@@ -46,6 +47,11 @@ impl Program {
 
     pub(crate) fn with_version(self, version: &'static str) -> Program {
         Program { version, ..self }
+    }
+
+    /// The start of a command that replays a schedule.
+    pub(crate) fn replay(&self) -> SuggestedCommand {
+        SuggestedCommand::new(&self.words, "replay")
     }
 
     /// The command with these arguments.

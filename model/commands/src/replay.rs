@@ -16,13 +16,13 @@ use crate::output_file::OutputFile;
 use crate::program::Program;
 use crate::run_store::RunStore;
 use crate::schedule_input::ScheduleInput;
-use crate::target::{Entry, Exports, ReplayOutput, Target};
+use crate::target::{Entry, Exports, RUNS, ReplayOutput, Target};
 use crate::time::Task;
 use difference::Comparison;
 use schism::campaign::{ReplayRuns, StopFlag};
 use schism::check::{CheckVerdict, ReplayResult, TimeKind};
 use schism::error::Error;
-use schism::explain::{self, format_count};
+use schism::explain::{self, Report, ReportTopic, format_count};
 use schism::metric::Metric;
 use schism::saved_failure::SavedFailure;
 use schism::trace::{ASSERTION_PROPERTY, LossCause, TEST_PROPERTY};
@@ -117,13 +117,14 @@ fn replay_input<'a>(
         console.print(log)?;
         console.print("")?;
     }
-    let text = report(entry, saved, &output, &args.limits);
+    let report = report(entry, saved, &output, &args.limits);
+    let text = report.text();
     // The expectations and measurements of a run that passed are its result.
     let has_tables = output.run.is_scenario || output.run.measures.is_some();
     match output.checked.verdict {
         CheckVerdict::Pass if has_tables => console.print(&text)?,
         _ if args.explain => console.print(&text)?,
-        _ => console.print(&console.abridge_result(&text, &output.checked))?,
+        _ => console.print(&console.abridge(&report, output.checked.verdict))?,
     }
     if let (Some(file), Some(format)) = (&args.history, format) {
         console.print(&write_run_history(file, format, &output)?)?;
@@ -144,8 +145,9 @@ fn replay_input<'a>(
     let result = to_json(name, entry, saved, Ok(&output), (budget, against));
     json.write(&result, console);
     html.write(&entry.name, [output.checked.article()], console);
-    store.write_report(output.checked.clone(), (exit, text.clone()), &result, console)?;
-    HandOver { cli, args, program, entry, saved, output: &output, report: &text }.write(console)?;
+    store.write_report(output.checked.clone(), (exit, text), &result, console)?;
+    HandOver { cli, args, program, entry, saved, output: &output, report: &report }
+        .write(console)?;
     Ok((exit, output.replayed.clone()))
 }
 
@@ -232,38 +234,65 @@ fn write_run_history(
     Ok(format!("  history   {operations} in {name}{others}"))
 }
 
-fn report(entry: &Entry, saved: &SavedFailure, output: &ReplayOutput, limits: &Limits) -> String {
-    if output.run.is_scenario {
-        let more = assess(output).map(|assessment| format!("\n\n{}", assessment.report()));
-        return output.checked.report.trim_end().to_owned()
-            + &output.run.runs_line
-            + &more.unwrap_or_default();
-    }
-    let mut lines = match &output.replayed {
-        ReplayResult::SameFailure(_) | ReplayResult::OtherFailure(_) => {
-            output.checked.report.trim_end().to_owned()
-        }
-        ReplayResult::Unknown(why) => format!("{}: UNKNOWN, {why}", entry.name),
-        stale if stale.is_stale() => format!("{}: UNKNOWN, the saved failure is stale", entry.name),
-        _ => format!("{}: passed", entry.name),
+fn report(entry: &Entry, saved: &SavedFailure, output: &ReplayOutput, limits: &Limits) -> Report {
+    let headline = |verdict: &str| Report::new(&format!("{}: {verdict}", entry.name));
+    let mut report = match &output.replayed {
+        _ if output.run.is_scenario => output.checked.entries(),
+        ReplayResult::SameFailure(_) | ReplayResult::OtherFailure(_) => output.checked.entries(),
+        ReplayResult::Unknown(why) => headline(&format!("UNKNOWN, {why}")),
+        stale if stale.is_stale() => headline("UNKNOWN, the saved failure is stale"),
+        _ => headline("passed"),
     };
-    if output.checked.verdict != CheckVerdict::Fail {
-        lines.extend(output.run.ineffective_steps.iter().map(|line| format!("\n{line}")));
+    if !output.run.is_scenario {
+        add_verdict(&mut report, saved, output);
+        add_differences(&mut report, entry, saved, output, limits);
     }
-    let mut line = |label: &str, text: &str| lines.push_str(&format!("\n  {label:<10}{text}"));
-    line("verdict", &verdict(saved, output));
-    for (label, text) in output.checked.neighbour_notes() {
-        line(label, explain::labelled("", &text, usize::MAX).join("\n").trim_start());
+    if let Some(text) = &output.run.runs_line {
+        report.add_line(RUNS, text);
     }
-    if output.checked.verdict == CheckVerdict::Pass {
-        line("evidence", &output.checked.tally.evidence.to_string());
-        if output.checked.tally.cases_with_lost_commits > 0 {
-            line("warning", "the final reads lack some commits; promise `keeps-writes` too");
+    if output.run.is_scenario {
+        if let Some(assessment) = assess(output) {
+            assessment.add_to(&mut report);
         }
-        for (label, text) in explain::limits_of_run(output.checked.tally.account()) {
-            line(label, explain::labelled("", &text, usize::MAX).join("\n").trim_start());
-        }
+    } else if let Some(measures) = &output.run.measures {
+        let table = explain::measurements_report(measures, entry.target.time().word());
+        report.add_text(ReportTopic::Text, &table);
     }
+    report
+}
+
+/// Adds the verdict, and all that limits what it shows.
+fn add_verdict(report: &mut Report, saved: &SavedFailure, output: &ReplayOutput) {
+    let checked = &output.checked;
+    if checked.verdict != CheckVerdict::Fail {
+        report.add(ReportTopic::NoEffect, output.run.ineffective_steps.clone());
+    }
+    let topic = match output.replayed {
+        ReplayResult::SameFailure(_) if checked.neighbours().is_empty() => {
+            ReportTopic::RepeatedVerdict
+        }
+        _ => ReportTopic::Other("verdict"),
+    };
+    report.add_line(topic, &verdict(saved, output));
+    report.add_notes(&checked.neighbour_notes());
+    if checked.verdict == CheckVerdict::Pass {
+        report.add_line(ReportTopic::Evidence, &checked.tally.evidence.to_string());
+        if checked.tally.cases_with_lost_commits > 0 {
+            let text = "the final reads lack some commits; promise `keeps-writes` too";
+            report.add_line(ReportTopic::Warning, text);
+        }
+        report.add_notes(&explain::limits_of_run(checked.tally.account()));
+    }
+}
+
+/// Compares the trace and the checked properties with those of the saved failure.
+fn add_differences(
+    report: &mut Report,
+    entry: &Entry,
+    saved: &SavedFailure,
+    output: &ReplayOutput,
+    limits: &Limits,
+) {
     let time = entry.target.time();
     let is_comparable = !entry.is_system || saved.time() == Some(time);
     let was = saved.digest.filter(|_| is_comparable).map(|digest| digest.to_string());
@@ -277,7 +306,7 @@ fn report(entry: &Entry, saved: &SavedFailure, output: &ReplayOutput, limits: &L
     };
     // Two runs of real processes are never equal.
     if time == TimeKind::Virtual {
-        line("trace", &format!("{}{compared}", output.run.digest));
+        report.add_line(ReportTopic::Trace, &format!("{}{compared}", output.run.digest));
     }
     let mut properties = entry.target.properties();
     properties.extend(limits.within.iter().map(|limit| format!("within {}", limit.metric)));
@@ -292,14 +321,8 @@ fn report(entry: &Entry, saved: &SavedFailure, output: &ReplayOutput, limits: &L
         let known = properties.join(", ");
         let property = &failure.property;
         let text = format!("it failed `{property}`, which this target does not check");
-        line("note", &format!("{text}; it checks {known}"));
+        report.add_line(ReportTopic::Other("note"), &format!("{text}; it checks {known}"));
     }
-    lines.push_str(&output.run.runs_line);
-    if let Some(measures) = &output.run.measures {
-        lines.push('\n');
-        lines.push_str(explain::measurements_report(measures, time.word()).trim_end());
-    }
-    lines
 }
 
 /// Whether a file names a failed assertion or test. Each run of programs checks these without a property.
@@ -312,6 +335,7 @@ fn is_checked_by_programs(saved: &SavedFailure) -> bool {
 fn verdict(saved: &SavedFailure, output: &ReplayOutput) -> String {
     let (took, steps) = (output.run.effective_steps, output.run.steps);
     let effect = format!("{took} of its {steps} steps took effect");
+    let passes = explain::passes(saved);
     match (&output.replayed, &saved.failure) {
         (ReplayResult::SameFailure(now), _) if !output.checked.neighbours().is_empty() => {
             format!("same failure in a neighbour, {}", now.failure)
@@ -325,9 +349,9 @@ fn verdict(saved: &SavedFailure, output: &ReplayOutput) -> String {
         (ReplayResult::Passes { saved_effective_steps: Some(before), .. }, _)
             if output.replayed.is_stale() =>
         {
-            format!("passes now, but is stale: {effect}, compared with {before} when it was saved")
+            format!("{passes}, but is stale: {effect}, compared with {before} when it was saved")
         }
-        (ReplayResult::Passes { .. }, _) => format!("passes now, {effect}"),
+        (ReplayResult::Passes { .. }, _) => format!("{passes}, {effect}"),
         (ReplayResult::Unknown(_), _) => format!("unknown, {effect}"),
         (ReplayResult::Unreadable(error), _) => format!("unreadable, {error}"),
     }

@@ -15,7 +15,7 @@ use schism::campaign::{ReplayRuns, StopFlag};
 use schism::check::{CheckVerdict, KeptExpectations, ScenarioResult};
 use schism::error::Error;
 use schism::experiment::RunProfile;
-use schism::explain::{format_number, labelled};
+use schism::explain::{Report, ReportTopic, format_number, labelled};
 use schism::history::History;
 use schism::metric::MetricLimit;
 use schism::spec::Spec;
@@ -210,16 +210,18 @@ impl<'a> ScenarioRun<'a> {
             let result =
                 options.scenario(target, &runs).run_scenario(&self.name, &self.scenario.text);
             bar.finish();
-            result.map(|result| (report(&result), self.scenario_result(result)))
+            result.map(|result| {
+                (report(result.checked.entries(), &result), self.scenario_result(result))
+            })
         };
         match result {
             Ok((report, result)) => {
                 // The expectations and measurements of a scenario that passed are its result.
                 let report = match result.checked.verdict {
-                    CheckVerdict::Pass if !args.vary => report,
-                    _ => console.abridge_result(&report, &result.checked),
+                    CheckVerdict::Pass if !args.vary => report.text(),
+                    _ => console.abridge(&report, result.checked.verdict),
                 };
-                console.print(report.trim_end())?;
+                console.print(&report)?;
                 let exit = Exit::of(result.checked.verdict, &options.stop);
                 Ok((result, exit))
             }
@@ -233,7 +235,7 @@ impl<'a> ScenarioRun<'a> {
         verbose: bool,
         options: &Invocation<'_>,
         console: &mut Console<'_, '_>,
-    ) -> Result<(String, CheckResult<'a>), Error> {
+    ) -> Result<(Report, CheckResult<'a>), Error> {
         let target = self.entry.target.vary_scenario(&self.name, &self.scenario.text)?;
         let target = options.variations(&self.name, target, VARIATIONS);
         console.warn(&options.warnings(&target));
@@ -241,16 +243,14 @@ impl<'a> ScenarioRun<'a> {
         checked.name.clone_from(&self.name);
         let kept = target.0.count_kept_expectations(checked.seed, checked.tally.cases);
         let short = !verbose && !checked.summary.is_empty();
-        let report = if short { &checked.summary } else { &checked.report };
-        let mut report = report.trim_end().to_owned();
+        let mut report = if short { checked.summary_entries().clone() } else { checked.entries() };
         if let Some(kept) = kept.as_ref().filter(|kept| kept.expectations > 0)
             && checked.verdict != CheckVerdict::Fail
         {
-            report.push('\n');
-            report.push_str(&kept_expectations_report(kept));
+            report.add_labelled(ReportTopic::Other("kept"), &describe_kept(kept), 6);
         }
         if !short {
-            report.push_str(&format!("\n  seed      {}", checked.seed));
+            report.add_line(ReportTopic::Other("seed"), &checked.seed.to_string());
         }
         let scenario = ScenarioOutcome { name: &self.scenario.name, result: None, kept };
         Ok((report, CheckResult { scenario: Some(scenario), ..CheckResult::new(checked) }))
@@ -268,26 +268,27 @@ fn assess(result: &ScenarioResult) -> Option<Assessment<'_>> {
     Assessment::of(&result.measures, result.checked.verdict)
 }
 
-/// The report of a scenario. That of an experiment ends with its assessment.
-fn report(result: &ScenarioResult) -> String {
-    let report = result.checked.report.trim_end();
-    assess(result).map_or(report.to_owned(), |more| format!("{report}\n\n{}", more.report()))
+/// Completes the report of a scenario. That of an experiment ends with its assessment.
+fn report(mut start: Report, result: &ScenarioResult) -> Report {
+    if let Some(assessment) = assess(result) {
+        assessment.add_to(&mut start);
+    }
+    start
 }
 
 /// Describes which expectations the variations kept.
-fn kept_expectations_report(kept: &KeptExpectations) -> String {
+fn describe_kept(kept: &KeptExpectations) -> String {
     let others = kept.cases - kept.cases_with_all;
     let [with_all, cases, others] = [kept.cases_with_all, kept.cases, others].map(format_number);
     let always = match &kept.always[..] {
         [] => "nothing but the target's own properties".to_owned(),
         always => always.join("; "),
     };
-    let text = format!(
+    format!(
         "{with_all} of {cases} cases checked all {} expectations; the other {others} had \
          additional faults and checked only: {always}",
         kept.expectations
-    );
-    labelled("kept", &text, 6).join("\n")
+    )
 }
 
 /// The result of a scenario.
@@ -511,7 +512,9 @@ impl<'a> ScenarioRun<'a> {
 impl LiveResult {
     /// The report of the scenario, with a few lines about the real run.
     fn report(&self, options: &LiveOptions) -> String {
-        let mut text = report(&self.scenario);
+        // The runner may have changed the text of the report.
+        let start = Report::new(self.scenario.checked.report.trim_end());
+        let mut text = report(start, &self.scenario).text();
         let speed = match options.speed {
             1.0 => String::new(),
             speed => format!(", all times divided by {speed}"),

@@ -3,10 +3,11 @@
 use crate::Cli;
 use crate::args::{Limits, NodeCommand, SavedSchedule};
 use crate::console::{CliError, Console};
-use crate::options::limit_arguments;
+use crate::options::with_judging_options;
 use crate::program::Program;
 use crate::scenario;
 use crate::target::Entry;
+use schism::explain::SuggestedCommand;
 use schism::quote;
 use schism::saved_failure::{self, SavedFailure};
 use schism::secrets::MASK;
@@ -98,13 +99,13 @@ impl<'a> ScheduleInput<'a> {
         args: &SavedSchedule,
         limits: &Limits,
         program: &Program,
-    ) -> String {
-        let mut command = program.command("replay");
+    ) -> SuggestedCommand {
+        let mut command = program.replay();
         // A schedule from standard input is printed with its target.
         if let Some(target) = args.target.as_ref().filter(|_| self.file.is_some()) {
-            command.push_str(&format!(" --target {}", quote::shell(target)));
+            command = command.with_arguments(["--target", target]);
         }
-        command + &args.node_command.time.argument() + &limit_arguments(limits)
+        with_judging_options(command, &args.node_command, limits)
     }
 }
 

@@ -9,7 +9,8 @@ use crate::run_store::Presentation;
 use crate::schedule_input::ScheduleInput;
 use crate::target::{Entry, Target};
 use schism::check::{SavedShrinkResult, ScheduleSize};
-use schism::explain::{format_count, format_number, labelled};
+use schism::explain::{Report, ReportTopic, format_count, format_number, passes};
+use schism::saved_failure::SavedFailure;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
@@ -25,7 +26,7 @@ pub(crate) fn shrink(
     let entry = entry.in_time_of(&input.saved, &args.schedule, &args.similar, console)?;
     let json = JsonOutput::open(args.json.file(), console)?;
     let command = input.replay_command(&args.schedule, &args.similar.limits, program);
-    let (output, stop) = ((&*command, Presentation::default()), cli.stop_flag());
+    let (output, stop) = ((&command, Presentation::default()), cli.stop_flag());
     let Target(mut check) = entry.target.for_similar(&args.similar, entry.is_system, output, &stop);
     check.settings.has_cache = true;
     let limit = args.refresh.then_some(check.settings.effort.cases);
@@ -33,9 +34,9 @@ pub(crate) fn shrink(
     let bar = ProgressBar::new(visible, &entry.name, limit, None);
     let bar = if entry.is_system { bar.with_lines("similar") } else { bar };
     let progress = &mut |done| bar.set_count(done);
-    let result = check.shrink_saved(&input.saved, args.refresh, progress);
+    let result = check.shrink_with_entries(&input.saved, args.refresh, progress);
     bar.finish();
-    let smaller = match result {
+    let (smaller, entries) = match result {
         Ok(Some(smaller)) => smaller,
         Ok(None) => {
             let why = format!(
@@ -59,8 +60,8 @@ pub(crate) fn shrink(
         }
     };
     // Print the report before writing the file, in case that fails.
-    let text = report(&entry.name, &smaller);
-    console.print(&console.abridge(&text, schism::check::CheckVerdict::Fail))?;
+    let report = report(&entry.name, &input.saved, &smaller, entries);
+    console.print(&console.abridge(&report, schism::check::CheckVerdict::Fail))?;
     let out = output_file(args, &input, &smaller);
     match &out {
         Some(out) => {
@@ -94,32 +95,39 @@ fn file_beside(file: &Path) -> PathBuf {
     file.with_extension(format!("small.{ending}"))
 }
 
-fn report(name: &str, smaller: &SavedShrinkResult) -> String {
+/// `report` starts with the entries of the failure.
+fn report(
+    name: &str,
+    saved: &SavedFailure,
+    smaller: &SavedShrinkResult,
+    mut report: Report,
+) -> Report {
     let SavedShrinkResult { before, after, .. } = smaller;
-    let mut lines = vec![smaller.report.trim_end().to_owned(), String::new()];
+    report.add_blank_line();
     let verdict = match (smaller.neighbour, smaller.changed) {
         (Some(number), _) => {
-            let number = format_number(number);
-            format!("REFRESHED: it passes now, but similar schedule {number} fails in the same way")
+            let (number, passes) = (format_number(number), passes(saved));
+            format!("REFRESHED: it {passes}, but similar schedule {number} fails in the same way")
         }
         (None, true) => "SMALLER".to_owned(),
         (None, false) if smaller.minimal => "already as small as possible".to_owned(),
         (None, false) => "no smaller schedule was found".to_owned(),
     };
-    lines.push(format!("{name}: {verdict}"));
-    let mut line = |label: &str, text: &str| lines.extend(labelled(label, text, 6));
-    line("was", &size(*before));
-    line("is", &size(*after));
-    line("fails", &smaller.failure.to_string());
+    report.add_text(ReportTopic::Text, &format!("{name}: {verdict}"));
+    let mut line = |topic, text: &str| report.add_labelled(topic, text, 6);
+    line(ReportTopic::Other("was"), &size(*before));
+    line(ReportTopic::Other("is"), &size(*after));
+    line(ReportTopic::Other("fails"), &smaller.failure.to_string());
     for (index, removed) in smaller.removed_lines.iter().enumerate() {
-        line(if index == 0 { "gone" } else { "" }, removed.trim());
+        let topic = if index == 0 { ReportTopic::Other("gone") } else { ReportTopic::Continuation };
+        line(topic, removed.trim());
     }
     let evidence = match smaller.minimal {
         true => "no step can be removed without losing this failure",
         false => "may not be minimal",
     };
-    line("evidence", evidence);
-    lines.join("\n")
+    line(ReportTopic::Evidence, evidence);
+    report
 }
 
 fn size(size: ScheduleSize) -> String {

@@ -11,7 +11,7 @@ use schism::check::{
 };
 use schism::error::Error;
 use schism::expectation::ExpectedCondition;
-use schism::explain;
+use schism::explain::{self, ReportTopic};
 use schism::fault::{Fault, FaultKind, Nemesis};
 use schism::history::History;
 use schism::measurements::{Measurements, measure_with_profile};
@@ -121,7 +121,7 @@ pub(crate) struct RunSummary {
     /// Whether it was reported as a scenario.
     pub is_scenario: bool,
     /// See [`runs_line`].
-    pub runs_line: String,
+    pub runs_line: Option<String>,
     pub steps: usize,
     pub has_available_step: bool,
     pub nodes: u32,
@@ -215,7 +215,7 @@ impl Target {
         let mut check = self.0.clone();
         check.settings.show_reruns();
         let mut checked = check.try_run_reporting(progress, announce, on_report)?;
-        checked.add_line(self.time_line(checked.verdict));
+        checked.add_entry(ReportTopic::Time, self.time_line(checked.verdict));
         Ok(checked)
     }
 
@@ -267,7 +267,8 @@ impl Target {
         let runs = self.0.settings.replay_runs.clone();
         let mut result = self.0.run_scenario(name, text)?;
         let line = runs_line(&result.checked, &runs);
-        result.checked.report = result.checked.report.trim_end().to_owned() + &line;
+        result.checked.report.truncate(result.checked.report.trim_end().len());
+        result.checked.add_entry(RUNS, line);
         Ok(result)
     }
 
@@ -307,16 +308,18 @@ impl Target {
     }
 }
 
-/// The line of a report that counts the runs, after a line feed. It is empty if there was only one.
-fn runs_line(checked: &CheckReport, runs: &ReplayRuns) -> String {
-    let text = match (runs.begun(), checked.verdict) {
-        (all @ 2.., CheckVerdict::Pass) => format!("all {all} passed"),
+/// The topic of the line that counts the runs.
+pub(crate) const RUNS: ReportTopic = ReportTopic::Other("runs");
+
+/// The text of the line that counts the runs; `None` if there was only one.
+fn runs_line(checked: &CheckReport, runs: &ReplayRuns) -> Option<String> {
+    match (runs.begun(), checked.verdict) {
+        (all @ 2.., CheckVerdict::Pass) => Some(format!("all {all} passed")),
         (all @ 2.., CheckVerdict::Fail) if runs.wanted == Some(all) => {
-            format!("{} of {all} failed like this", runs.failed_again() + 1)
+            Some(format!("{} of {all} failed like this", runs.failed_again() + 1))
         }
-        _ => return String::new(),
-    };
-    format!("\n  runs      {text}")
+        _ => None,
+    }
 }
 
 /// Whether the schedule expects the baseline.

@@ -149,6 +149,6 @@ impl Target {
             CheckVerdict::Unknown => "; --time real runs real processes instead",
         };
         let is_virtual = self.0.has_both_times() && self.time() == TimeKind::Virtual;
-        is_virtual.then(|| format!("time      virtual{advice}"))
+        is_virtual.then(|| format!("virtual{advice}"))
     }
 }

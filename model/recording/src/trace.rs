@@ -109,6 +109,9 @@ pub struct Remarks {
     /// A failure of the quiesce phase, which the property `converges` reports.
     #[doc(hidden)]
     pub unconverged: Option<schism_history::verdict::Violation>,
+    /// The last error of the `ready` or `health` check because of which `violation` was recorded.
+    #[doc(hidden)]
+    pub check_error: Option<String>,
     /// Lines for the report of a failure, each with a label of at most 9 characters.
     pub notes: Vec<(&'static str, String)>,
     /// The warnings of the run, whatever their levels are.

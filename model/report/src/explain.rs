@@ -24,9 +24,11 @@ pub(crate) mod select_events;
 pub(crate) mod sequence;
 mod split_writes;
 pub(crate) mod stalled_threads;
+mod suggested_command;
 mod summary;
 pub mod symptoms;
 pub(crate) mod timeline;
+mod topic;
 
 #[cfg(test)]
 pub(crate) mod sample_failures;
@@ -35,11 +37,10 @@ pub mod test_trace;
 #[cfg(test)]
 mod tests;
 
-pub use abridge::{abridge_failure, abridge_pass};
 pub(crate) use decisive_moment::{decisive_moments, describe_change};
 pub(crate) use describe::describe_outcome;
-pub use describe::{format_count, format_duration, format_number};
-pub use entries::Report;
+pub use describe::{format_count, format_duration, format_number, passes};
+pub use entries::{Note, Report};
 pub use failure_report::{NextCommands, failure_report, ineffective_steps};
 pub use failure_report::{failure_headline, report_of_context};
 pub use full_run::full_run;
@@ -47,9 +48,12 @@ pub use full_run::{history_table, logs_by_node, node_logs};
 pub use gaps::gap_notes;
 pub use layout::{join_lines, labelled, line_start, printable, wrap as wrapped};
 pub use schism_core::quote::shell as shell_quoted;
+pub use suggested_command::SuggestedCommand;
 pub use summary::code_facts;
 pub use summary::misses_condition;
+pub use summary::{expectation_entries, pass_entries, summary_entries};
 pub use summary::{
     expectations_report, fact_notes, limits_of_run, measurements_report, model_paths_report,
     pass_report, scenario_measurements_report, summary,
 };
+pub use topic::ReportTopic;

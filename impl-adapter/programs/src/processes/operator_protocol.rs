@@ -335,6 +335,7 @@ pub(in crate::processes) struct Findings {
     end: Conclusion,
     violation: Option<SeenFailure>,
     unconverged: Option<SeenFailure>,
+    check_error: Option<String>,
     has_uncompared_answers: bool,
     repeated_reads: Vec<usize>,
     doubts: Vec<String>,
@@ -411,6 +412,7 @@ impl Findings {
             end,
             violation,
             unconverged,
+            check_error: trace.remarks.check_error.clone(),
             has_uncompared_answers: trace.remarks.has_uncompared_answers,
             repeated_reads: trace.remarks.repeated_reads.clone(),
             doubts,
@@ -450,6 +452,7 @@ impl Findings {
         };
         trace.remarks.violation = self.violation.as_ref().map(convert);
         trace.remarks.unconverged = self.unconverged.as_ref().map(convert);
+        trace.remarks.check_error.clone_from(&self.check_error);
         trace.remarks.has_uncompared_answers = self.has_uncompared_answers;
         trace.remarks.repeated_reads.clone_from(&self.repeated_reads);
         match self.end {

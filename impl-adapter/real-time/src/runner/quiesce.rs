@@ -104,6 +104,7 @@ async fn conclude(backend: &mut impl Backend, end: End) {
             _ => ", and no write succeeded".to_owned(),
         };
         let obstacle = backend.last_obstacle(node).filter(|_| exits == 0);
+        backend.state_mut().record_check_error(obstacle.clone());
         let obstacle = obstacle.map(|why| format!(" When it was last asked: {why}"));
         backend.state_mut().fail_unless_stalled(
             &NO_RECOVERY,

@@ -363,6 +363,16 @@ impl<N: Node> ClusterState<N> {
         violation.get_or_insert_with(|| clause.violation(at, nodes, explanation))
     }
 
+    /// Records the last error of a node's check, for the failure that is recorded next. That counts only if it is the
+    /// first failure.
+    #[doc(hidden)]
+    pub fn record_check_error(&mut self, error: Option<String>) {
+        let remarks = &mut self.recorder.trace.remarks;
+        if remarks.violation.is_none() {
+            remarks.check_error = error;
+        }
+    }
+
     /// Why the nodes may not have had the whole settle time, if that has passed.
     pub(super) fn unsettled_reason(&self) -> Option<String> {
         let (stalls, now) = (self.stall_watch.as_ref()?.stalls(), self.now());

@@ -1,12 +1,13 @@
 //! Writes the arguments of `schism check` into the check of each target.
 
 use crate::args::{self, values::Clients};
-use crate::options::limit_arguments;
+use crate::options::with_judging_options;
 use crate::program::Program;
 use crate::run_store::Presentation;
 use crate::target::{Entry, Target};
 use schism::campaign::{Effort, ReplayRuns, Shard, StopFlag};
 use schism::check::Thoroughness;
+use schism::explain::SuggestedCommand;
 use schism::fault::{FaultKind, Nemesis};
 use schism_protocols::{RaftCoverage, follow_paths};
 use std::path::{Path, PathBuf};
@@ -26,7 +27,7 @@ const LINK_FAULTS: [FaultKind; 6] = [
 pub(crate) struct Invocation<'a> {
     pub args: &'a args::Check,
     /// The command that replays a file; reports print it.
-    pub replay: String,
+    pub replay: SuggestedCommand,
     pub presentation: Presentation,
     /// The part of the search that runs here.
     pub shard: Option<Shard>,
@@ -42,9 +43,7 @@ impl<'a> Invocation<'a> {
     pub(super) fn new(args: &'a args::Check, program: &Program, stop: StopFlag) -> Invocation<'a> {
         Invocation {
             args,
-            replay: program.command("replay")
-                + &args.node_command.time.argument()
-                + &limit_arguments(&args.limits),
+            replay: with_judging_options(program.replay(), &args.node_command, &args.limits),
             presentation: Presentation::default(),
             shard: None,
             corpus: None,

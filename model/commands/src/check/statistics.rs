@@ -3,7 +3,7 @@
 use crate::json::json_object;
 use schism::check::CheckReport;
 use schism::check::internal::{DistinctFailure, FailureStatus, Parent};
-use schism::explain::{format_count, format_number, printable};
+use schism::explain::{Report, ReportTopic, format_count, format_number, printable};
 use schism::saved_failure::KNOWN;
 use serde::Serialize;
 
@@ -61,26 +61,28 @@ pub(super) fn failure_table(checked: &CheckReport, cases: u64) -> Option<String>
     (count > 0).then_some(text)
 }
 
-/// The line that says that the seed alone does not decide the cases, with its line break.
-pub(super) fn corpus_line(checked: &CheckReport) -> Option<String> {
-    let earlier = Some(checked.statistics().earlier_cases).filter(|earlier| *earlier > 0)?;
-    Some(format!(
-        "\n  corpus    the search began with {} of an earlier one",
-        format_count(earlier, "schedule")
-    ))
+/// Adds the line that says that the seed alone does not decide the cases.
+pub(super) fn add_corpus(report: &mut Report, checked: &CheckReport) {
+    if let earlier @ 1.. = checked.statistics().earlier_cases {
+        let schedules = format_count(earlier, "schedule");
+        report.add_line(
+            ReportTopic::Corpus,
+            &format!("the search began with {schedules} of an earlier one"),
+        );
+    }
 }
 
-/// The table of `--verbose`, after an empty line.
+/// The table of `--verbose`.
 pub(super) fn episode_table(checked: &CheckReport) -> Option<String> {
     let episodes = &checked.statistics().episodes;
     let row = |name: &str, [cases, places, failures, events]: [String; 4]| {
-        format!("\n  {name:<25}{cases:>8}{places:>12}{failures:>10}{events:>13}")
+        format!("  {name:<25}{cases:>8}{places:>12}{failures:>10}{events:>13}\n")
     };
     let rows = episodes.iter().map(|(name, it)| {
         row(name, [it.cases, it.new_places, it.failures, it.events].map(format_number))
     });
     let header = row("episode", ["cases", "new places", "failures", "events"].map(str::to_owned));
-    (!episodes.is_empty()).then(|| format!("\n{header}{}", rows.collect::<String>()))
+    (!episodes.is_empty()).then(|| header + &rows.collect::<String>())
 }
 
 pub(super) fn failures_json(checked: &CheckReport) -> Vec<impl Serialize> {

@@ -16,16 +16,19 @@ fn list(items: impl Iterator<Item = String>) -> String {
     items.map(|item| format!("- {item}")).collect::<Vec<String>>().join("\n")
 }
 
-pub(super) fn report(article: &Article, contents: &Contents, program: &Program) -> String {
+/// `events` is the report from its timeline on.
+pub(super) fn report(
+    article: &Article,
+    events: &str,
+    contents: &Contents,
+    program: &Program,
+) -> String {
     let mut parts = vec![format!("# {}: {}", markdown(&article.name), markdown(&article.headline))];
     let paragraph = |text: &String| if text.contains('\n') { block(text) } else { markdown(text) };
     parts.extend(article.paragraphs.iter().map(paragraph));
     // The text before the timeline has the same paragraphs.
-    let lines = article.report.split_inclusive('\n');
-    let opening = lines.take_while(|line| !line.trim_start().starts_with("time  "));
-    let rest = &article.report[opening.map(str::len).sum::<usize>()..];
     let rest =
-        if rest.is_empty() || article.paragraphs.is_empty() { &article.report } else { rest };
+        if events.is_empty() || article.paragraphs.is_empty() { &article.report } else { events };
     parts.extend(["## What happened".to_owned(), block(rest), "## Versions".to_owned()]);
     let versions = std::iter::once(tool_version(program)).chain(contents.versions.0.clone());
     parts.push(list(versions.map(|line| markdown(&line))));

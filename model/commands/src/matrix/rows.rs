@@ -10,6 +10,7 @@ use crate::run_store::Presentation;
 use crate::target::{CaseRunner, Entry, RunSource, Target};
 use schism::campaign::StopFlag;
 use schism::error::Error;
+use schism::explain::SuggestedCommand;
 use schism::fault::{FaultKind, Nemesis};
 use schism::quote;
 
@@ -164,7 +165,7 @@ fn plan_faults<'a>(
 pub(super) fn measured(entry: &Entry, args: &args::Matrix, claim: Option<Nemesis>) -> Target {
     let mut target = entry
         .target
-        .for_cases("", Presentation::default(), &StopFlag::default())
+        .for_cases(&SuggestedCommand::default(), Presentation::default(), &StopFlag::default())
         .with_cases(Some(args.cases), Some(args.seed))
         .with_limits(&args.limits)
         .with_claim(claim);

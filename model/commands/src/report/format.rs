@@ -122,8 +122,14 @@ fn target_facts(result: &TargetResult) -> Facts {
     }
     if result.verdict == CheckVerdict::Pass {
         facts.extend(result.account.small_cases.describe().map(|text| ("covered", text)));
-        facts.extend(schism::explain::fact_notes(&result.account));
-        facts.extend(schism::explain::gap_notes(&result.account, |topic| topic != Topic::Clause));
+        facts.extend(
+            schism::explain::fact_notes(&result.account).iter().map(schism::explain::Note::to_fact),
+        );
+        facts.extend(
+            schism::explain::gap_notes(&result.account, |topic| topic != Topic::Clause)
+                .iter()
+                .map(schism::explain::Note::to_fact),
+        );
     }
     facts.extend(result.unknown.iter().map(|text| ("unknown", text.clone())));
     facts

@@ -63,7 +63,8 @@ pub(super) fn replay_stored(
             return Recheck::unknown("it passes now, but fewer of its steps take effect");
         }
         ReplayResult::Passes { .. } => {
-            let notes = checked.neighbour_notes().into_iter().map(|(_, text)| format!("; {text}"));
+            let notes =
+                checked.neighbour_notes().into_iter().map(|note| format!("; {}", note.text()));
             (
                 RecheckResult::Fixed,
                 "fixed: the same steps pass now".to_owned() + &notes.collect::<String>(),
@@ -98,7 +99,7 @@ fn replay(
     let target = &entry.in_time(&task, console)?.target;
     // A simulated run does not look at the flag, so Ctrl-C must end the process.
     let stop = if target.repeats() { StopFlag::default() } else { cli.stop_flag() };
-    let (command, runs) = (program.command("replay"), ReplayRuns::new(None));
+    let (command, runs) = (program.replay(), ReplayRuns::new(None));
     let mut target = target.for_schedule(&command, Presentation::of(console), &stop, &runs);
     target.0.settings.skips_reruns = true;
     target.0.settings.tries_neighbours &= !skips_neighbours;

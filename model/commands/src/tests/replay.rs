@@ -1,6 +1,7 @@
 //! Tests of `replay`.
 
-use super::{Folder, Ran, run, run_with};
+use super::{Folder, Ran, command, run, run_with};
+use crate::Streams;
 use serde_json::Value;
 
 /// A saved failure of the lazy store, without its digest.
@@ -94,6 +95,33 @@ fn printed_commands_keep_the_target_option() {
     let ran = run(&["replay", &file, "--target", "mutant:lazy"]);
     assert_eq!(ran.code, 1);
     assert!(ran.out.contains(&format!("replay --target mutant:lazy {file}\n")), "{}", ran.out);
+}
+
+#[test]
+fn suggested_commands_keep_a_program_path_that_looks_like_their_arguments() {
+    let folder = Folder::new("path");
+    let file = folder.file("saved.schedule", LOST);
+    let program = "/x/my replay --within --target y/schism";
+    let (mut out, mut err, mut input) = (Vec::new(), Vec::new(), &b""[..]);
+    let mut streams = Streams { input: &mut input, out: &mut out, err: &mut err, terminal: false };
+    assert_eq!(command().run(&[program, "replay", &file], &mut streams), 1);
+    let out = String::from_utf8_lossy(&out);
+    for line in [
+        format!("  replay    '{program}' replay {file}\n"),
+        format!("  explore   '{program}' explore {file}\n"),
+        format!("  log       '{program}' replay {file} --log\n"),
+    ] {
+        assert!(out.contains(&line), "{line} is not in\n{out}");
+    }
+}
+
+#[test]
+fn a_schedule_that_never_failed_does_not_pass_now() {
+    let written = "# target store\nnodes 1  quiet\n@100ms c0 -> n1 put k1 7\n";
+    let ran = run_with(&["replay", "-"], written);
+    assert_eq!((ran.code, verdict(&ran)), (0, "passes, 1 of its 1 steps took effect"));
+    let ran = run_with(&["shrink", "-"], written);
+    assert!(ran.err.contains("it passes") && !ran.err.contains("passes now"), "{}", ran.err);
 }
 
 #[test]

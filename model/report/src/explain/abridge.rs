@@ -1,12 +1,12 @@
 //! Shortens a report for the terminal. It only changes the entries that the tables below name, so a new kind of
 //! entry is never hidden.
 
-use super::entries::topic::{self, BLANK};
 use super::entries::{Entry, Priority, Report, Row};
-use super::layout::{WIDTH, label_lines, labelled, limit_lines, truncate, width};
+use super::layout::{WIDTH, labelled, limit_lines, truncate, width};
+use super::topic::ReportTopic;
 use Cut::{Diagram, Examples, Join, Lines, Output, Reasons, Remove, Repeats, Rows};
+use std::cmp::Reverse;
 
-mod from_text;
 #[cfg(test)]
 mod tests;
 
@@ -20,173 +20,170 @@ const PASS_LINES: usize = 10;
 /// The quoted output of a node is not cut to fewer lines.
 const EXCERPT_MIN: usize = 8;
 
-/// A way to save lines. Its text is the topic of the entries that it changes.
+/// A way to save lines. It changes the entries with its topic.
 #[derive(Clone, Copy)]
 enum Cut {
-    Remove(&'static str),
+    Remove(ReportTopic),
     /// Keeps this number of lines of each entry.
-    Lines(&'static str, usize),
+    Lines(ReportTopic, usize),
     /// Keeps this number of entries, and counts the others.
-    Repeats(&'static str, usize),
+    Repeats(ReportTopic, usize),
     /// Keeps this number of rows, and counts the others. It prefers a high priority, and then a late row.
-    Rows(&'static str, usize),
+    Rows(ReportTopic, usize),
     /// Like [`Rows`] without the count, for an entry whose text says that its rows are only examples.
-    Examples(&'static str, usize),
+    Examples(ReportTopic, usize),
     /// Keeps only the main clause of each entry.
-    Reasons(&'static str),
+    Reasons(ReportTopic),
     /// Makes one list of the main clauses of all entries.
-    Join(&'static str),
+    Join(ReportTopic),
     /// Omits the middle of a node's quoted output.
     Output,
     /// Omits rows of a sequence diagram, up to this priority.
     Diagram(Priority),
 }
 
-/// The labels that only the full report on a failure has.
-const FAILURE_DETAILS: [&str; 9] =
-    ["tcp", "start", "promise", "log", "output", "history", "took", "shrunk", "time"];
+/// The topics that only the full report on a failure has.
+const FAILURE_DETAILS: [ReportTopic; 9] = [
+    ReportTopic::Tcp,
+    ReportTopic::Start,
+    ReportTopic::Promise,
+    ReportTopic::Log,
+    ReportTopic::Output,
+    ReportTopic::History,
+    ReportTopic::Took,
+    ReportTopic::Shrunk,
+    ReportTopic::Time,
+];
 
 /// Applied in this order until the report fits, so the entries at the end have the highest priority.
 const FAILURE_CUTS: &[Cut] = &[
-    Remove("trace"),
-    Remove("debug"),
-    Remove("programs"),
-    Remove(topic::MET_EXPECTATIONS),
-    Repeats("waiting", 2),
-    Repeats("unsynced", 3),
-    Remove(topic::ALSO_BROKEN),
-    Remove("explore"),
-    Examples("recorded", 3),
-    Remove(topic::CASE_NUMBER),
-    Remove("noticed"),
-    Remove("sent"),
-    Remove("client"),
-    Remove("gauges"),
-    Remove("restart"),
-    Remove(topic::SAME_TRACE),
-    Remove("no reply"),
-    Remove("explain"),
-    Remove("page"),
-    Examples("recorded", 1),
-    Remove("your log"),
-    Remove("rule"),
-    Remove("recorded"),
-    Lines("message", 2),
-    Lines("restarts", 1),
-    Repeats("disk rule", 1),
-    Repeats("waiting", 1),
+    Remove(ReportTopic::Trace),
+    Remove(ReportTopic::Debug),
+    Remove(ReportTopic::Programs),
+    Remove(ReportTopic::MetExpectations),
+    Repeats(ReportTopic::Waiting, 2),
+    Repeats(ReportTopic::Unsynced, 3),
+    Remove(ReportTopic::AlsoBroken),
+    Remove(ReportTopic::Explore),
+    Examples(ReportTopic::Recorded, 3),
+    Remove(ReportTopic::CaseNumber),
+    Remove(ReportTopic::Noticed),
+    Remove(ReportTopic::Sent),
+    Remove(ReportTopic::Client),
+    Remove(ReportTopic::Gauges),
+    Remove(ReportTopic::Restart),
+    Remove(ReportTopic::SameTrace),
+    Remove(ReportTopic::NoReply),
+    Remove(ReportTopic::Explain),
+    Remove(ReportTopic::Page),
+    Examples(ReportTopic::Recorded, 1),
+    Remove(ReportTopic::YourLog),
+    Remove(ReportTopic::Rule),
+    Remove(ReportTopic::Recorded),
+    Lines(ReportTopic::Message, 2),
+    Lines(ReportTopic::Restarts, 1),
+    Repeats(ReportTopic::DiskRule, 1),
+    Repeats(ReportTopic::Waiting, 1),
     Output,
-    Remove("facts"),
+    Remove(ReportTopic::Facts),
     Diagram(Priority::Routine),
     // A log line that only the failing run has often names the bug.
-    Rows("compared", 3),
+    Rows(ReportTopic::Compared, 3),
     Diagram(Priority::Relevant),
-    Rows("compared", 1),
-    Repeats("message", 1),
-    Remove("waiting"),
-    Remove("disk rule"),
-    Repeats("unsynced", 1),
-    Remove("restarts"),
-    Remove(topic::ALSO_FOUND),
-    Remove(topic::REPEATED_VERDICT),
-    Remove("compared"),
-    Remove(topic::DECISIVE_MOMENT),
-    Remove("details"),
+    Rows(ReportTopic::Compared, 1),
+    Repeats(ReportTopic::Message, 1),
+    Remove(ReportTopic::Waiting),
+    Remove(ReportTopic::DiskRule),
+    Repeats(ReportTopic::Unsynced, 1),
+    Remove(ReportTopic::Restarts),
+    Remove(ReportTopic::AlsoFound),
+    Remove(ReportTopic::RepeatedVerdict),
+    Remove(ReportTopic::Compared),
+    Remove(ReportTopic::DecisiveMoment),
+    Remove(ReportTopic::Details),
 ];
 
-const PASS_DETAILS: [&str; 2] = ["add next", "own facts"];
+const PASS_DETAILS: [ReportTopic; 2] = [ReportTopic::AddNext, ReportTopic::OwnFacts];
 
 /// None of these removes a gap or a warning, so a pass with very many of them stays longer.
 const PASS_CUTS: &[Cut] = &[
-    Remove("trace"),
-    Remove("never ran"),
-    Reasons("coverage"),
-    Remove("reached"),
-    Lines("errors", 1),
-    Remove("time"),
-    Reasons("untested"),
-    Lines("warning", 3),
-    Join("coverage"),
-    Join("untested"),
-    Remove("errors"),
-    Remove("corpus"),
-    Lines("no effect", 2),
-    Lines("warning", 2),
-    Remove("next"),
-    Remove("replay"),
-    Remove("file"),
+    Remove(ReportTopic::Trace),
+    Remove(ReportTopic::NeverRan),
+    Reasons(ReportTopic::Coverage),
+    Remove(ReportTopic::Reached),
+    Lines(ReportTopic::Errors, 1),
+    Remove(ReportTopic::Time),
+    Reasons(ReportTopic::Untested),
+    Lines(ReportTopic::Warning, 3),
+    Join(ReportTopic::Coverage),
+    Join(ReportTopic::Untested),
+    Remove(ReportTopic::Errors),
+    Remove(ReportTopic::Corpus),
+    Lines(ReportTopic::NoEffect, 2),
+    Lines(ReportTopic::Warning, 2),
+    Remove(ReportTopic::Next),
+    Remove(ReportTopic::Replay),
+    Remove(ReportTopic::File),
 ];
 
-/// Shortens the text of a report on a failure. `details` says where the rest is. The caller may print one more line.
-///
-/// Prefer [`Report::abridge_within`]: a text does not show the priorities of all rows.
-#[must_use]
-pub fn abridge_failure(report: &str, details: &str) -> String {
-    Report::from_text(report.trim_end()).abridge(details)
-}
-
-/// Shortens the report on a pass. The caller may print one more line.
-#[must_use]
-pub fn abridge_pass(report: &str) -> String {
-    Report::from_text(report.trim_end()).fit(&PASS_DETAILS, PASS_CUTS, PASS_LINES - 1)
-}
-
 impl Report {
-    /// Like [`abridge_failure`], for a `text` that contains this report. The text may have another headline, and
-    /// further lines before and after the report.
+    /// Shortens the report on a pass. The caller may print one more line.
     #[must_use]
-    pub fn abridge_within(&self, text: &str, details: &str) -> String {
-        let body = self.entries.iter().skip_while(|entry| entry.topic != BLANK).skip(1);
-        let mut body = Report { entries: body.cloned().collect() };
-        body.entries.pop_if(|entry| entry.topic == BLANK);
-        match text.trim_end().split_once(body.to_string().trim_end()) {
-            Some((before, after)) if !body.entries.is_empty() => {
-                let after = Report::from_text(after.strip_prefix('\n').unwrap_or(after));
-                let entries = [Report::from_text(before).entries, body.entries, after.entries];
-                Report { entries: entries.concat() }.abridge(details)
-            }
-            _ => abridge_failure(text, details),
-        }
+    pub fn abridge_pass(mut self) -> String {
+        self.trim_end();
+        self.fit(&PASS_DETAILS, PASS_CUTS, PASS_LINES - 1).text()
     }
 
-    fn abridge(mut self, details: &str) -> String {
+    /// Shortens the report on a failure. `details` says where the rest is. The caller may print one more line.
+    #[must_use]
+    pub fn abridge_failure(mut self, details: &str) -> String {
+        self.trim_end();
         // The hint goes before the verdict with which `confirm` and `shrink` end.
-        let hint = Entry::new("details", label_lines("details", [details.to_owned()]));
-        self.entries.insert(self.end_of_paragraph("replay"), hint);
-        if self.has(topic::DIAGRAM) {
-            self.remove(topic::TIMELINE);
+        let hint =
+            Entry::new(ReportTopic::Details, vec![ReportTopic::Details.format_line(details)]);
+        self.entries.insert(self.end_of_paragraph(ReportTopic::Replay), hint);
+        if self.has(ReportTopic::Diagram) {
+            self.remove(ReportTopic::Timeline);
         }
         // A request can have hundreds of bytes without a space.
-        for line in self.select("sent").flat_map(|entry| &mut entry.lines) {
+        for line in self.select(ReportTopic::Sent).flat_map(|entry| &mut entry.lines) {
             *line = truncate(line, WIDTH);
         }
         self.shorten_schedule();
-        let steps = self.select("steps").flat_map(|entry| &entry.rows);
+        let steps = self.select(ReportTopic::Steps).flat_map(|entry| &entry.rows);
         let steps = steps.filter(|row| !row.is_omitted).count();
         let limit = FAILURE_LINES + 2 * steps.saturating_sub(FEW_STEPS);
         let short = self.clone().fit(&FAILURE_DETAILS, FAILURE_CUTS, limit - 1);
-        if self.has(topic::OUTPUT) || from_text::has_log_line(&short) {
-            return short;
+        if self.has(ReportTopic::Quote) || short.quotes_program() {
+            return short.text();
         }
         let extra_lines = self.protect_warnings();
-        self.fit(&FAILURE_DETAILS, FAILURE_CUTS, limit - 1 + extra_lines)
+        self.fit(&FAILURE_DETAILS, FAILURE_CUTS, limit - 1 + extra_lines).text()
+    }
+
+    /// Whether a printed row has a line of a program's output.
+    fn quotes_program(&self) -> bool {
+        let mut rows = self.entries.iter().flat_map(|entry| &entry.rows);
+        rows.any(|row| row.quotes_program && !row.is_omitted)
     }
 
     /// Reduces `recorded` to the warnings that follow a fault, if it has any, and exempts it from all cuts. Returns
     /// the number of lines that it needs, including the blank line after it.
     fn protect_warnings(&mut self) -> usize {
         let is_warning = |row: &Row| row.priority == Priority::Decisive;
-        let Some(entry) = self.select("recorded").find(|it| it.rows.iter().any(is_warning)) else {
+        let Some(entry) =
+            self.select(ReportTopic::Recorded).find(|it| it.rows.iter().any(is_warning))
+        else {
             return 0;
         };
         entry.rows.retain(is_warning);
-        topic::TEXT.clone_into(&mut entry.topic);
+        entry.topic = ReportTopic::Text;
         entry.render().len() + 1
     }
 
-    fn fit(mut self, details: &[&str], cuts: &[Cut], limit: usize) -> String {
-        for label in details {
-            self.remove(label);
+    fn fit(mut self, details: &[ReportTopic], cuts: &[Cut], limit: usize) -> Report {
+        for topic in details {
+            self.remove(*topic);
         }
         for cut in cuts {
             match self.lines().len().saturating_sub(limit) {
@@ -194,24 +191,19 @@ impl Report {
                 surplus => self.apply(*cut, surplus),
             }
         }
-        self.to_string().trim_end().to_owned()
+        self
     }
 
-    fn has(&self, topic: &str) -> bool {
+    fn has(&self, topic: ReportTopic) -> bool {
         self.entries.iter().any(|entry| entry.topic == topic)
     }
 
-    fn select(&mut self, topic: &'static str) -> impl Iterator<Item = &mut Entry> {
+    fn select(&mut self, topic: ReportTopic) -> impl Iterator<Item = &mut Entry> {
         self.entries.iter_mut().filter(move |entry| entry.topic == topic)
     }
 
-    fn remove(&mut self, topic: &str) {
-        self.entries.retain(|entry| entry.topic != topic);
-        self.entries.dedup_by(|one, other| one.topic == BLANK && other.topic == BLANK);
-    }
-
     /// Keeps the first entries with this topic, up to the number `kept`. Returns the others.
-    fn remove_repeats(&mut self, topic: &str, kept: usize) -> Vec<Entry> {
+    fn remove_repeats(&mut self, topic: ReportTopic, kept: usize) -> Vec<Entry> {
         let mut seen = 0;
         let is_repeat = |entry: &mut Entry| {
             seen += usize::from(entry.topic == topic);
@@ -246,40 +238,41 @@ impl Report {
                     entry.keep_rows(count);
                 }
             }
-            Reasons(label) => {
-                for entry in self.select(label) {
-                    entry.lines = labelled(label, &entry.main_clause, usize::MAX);
+            Reasons(topic) => {
+                for entry in self.select(topic) {
+                    entry.lines = labelled(topic.label(), &entry.main_clause, usize::MAX);
                 }
             }
-            Join(label) => {
-                let clauses = Vec::from_iter(self.select(label).map(|it| it.main_clause.clone()));
-                self.remove_repeats(label, 1);
-                for entry in self.select(label) {
-                    entry.lines = labelled(label, &clauses.join(" · "), usize::MAX);
+            Join(topic) => {
+                let clauses = Vec::from_iter(self.select(topic).map(|it| it.main_clause.clone()));
+                self.remove_repeats(topic, 1);
+                for entry in self.select(topic) {
+                    entry.lines = labelled(topic.label(), &clauses.join(" · "), usize::MAX);
                 }
             }
-            Output => self.select(topic::OUTPUT).for_each(|it| it.shorten_output(surplus)),
+            Output => self.select(ReportTopic::Quote).for_each(|it| it.shorten_output(surplus)),
             Diagram(priority) => {
-                self.select(topic::DIAGRAM).for_each(|it| it.shorten_diagram(priority, surplus));
+                self.select(ReportTopic::Diagram)
+                    .for_each(|it| it.shorten_diagram(priority, surplus));
             }
         }
     }
 
     /// Omits steps of a long schedule, and points to the file that has all steps.
     fn shorten_schedule(&mut self) {
-        if self.select("steps").all(|entry| entry.rows.len() <= STEPS_MAX) {
+        if self.select(ReportTopic::Steps).all(|entry| entry.rows.len() <= STEPS_MAX) {
             return;
         }
-        let full_list = if self.has("saved") {
+        let full_list = if self.has(ReportTopic::Saved) {
             "the file named at `saved`"
-        } else if self.has("replay") && !self.has("reproduce") {
+        } else if self.has(ReportTopic::Replay) && !self.has(ReportTopic::Reproduce) {
             "the file named at `replay`"
         } else {
             "the full report"
         };
         // This command has the whole schedule on one line.
-        self.remove("reproduce");
-        for entry in self.select("steps").filter(|entry| entry.rows.len() > STEPS_MAX) {
+        self.remove(ReportTopic::Reproduce);
+        for entry in self.select(ReportTopic::Steps).filter(|entry| entry.rows.len() > STEPS_MAX) {
             entry.full_list = full_list;
             entry.omit_steps();
         }
@@ -299,8 +292,7 @@ impl Entry {
         let mut ranking = Vec::from_iter(0..count);
         ranking.sort_by_cached_key(|index| {
             let row = &self.rows[*index];
-            let is_request = row.lines.first().is_some_and(|line| from_text::is_request(line));
-            (row.count > 1, is_request, (*index).min(count - 1 - index))
+            (row.count > 1, Reverse(row.priority), (*index).min(count - 1 - index))
         });
         for index in ranking.into_iter().skip(STEPS_KEPT) {
             self.rows[index].is_omitted = true;

@@ -450,3 +450,9 @@ fn describe_lasting_link_fault(fault: LinkFault, from: &str, to: &Target) -> Str
         _ => unreachable!(),
     }
 }
+
+/// The verb for a schedule that passes. Only a schedule that has failed before passes "now".
+#[must_use]
+pub const fn passes(saved: &schism_search::saved_failure::SavedFailure) -> &'static str {
+    if saved.failure.is_some() { "passes now" } else { "passes" }
+}

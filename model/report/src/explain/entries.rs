@@ -3,27 +3,8 @@
 
 use super::describe::format_number;
 use super::layout::{join_lines, labelled};
+use super::topic::ReportTopic;
 use std::fmt;
-
-/// The topic of most entries is their label. These are the topics of the other entries.
-pub(super) mod topic {
-    /// Text that is never removed.
-    pub(crate) const TEXT: &str = "(text)";
-    pub(crate) const BLANK: &str = "(blank line)";
-    /// The table or the output of a node that follows the explanation.
-    pub(crate) const OUTPUT: &str = "(quoted output)";
-    pub(crate) const TIMELINE: &str = "(timeline)";
-    pub(crate) const DIAGRAM: &str = "(sequence diagram)";
-    /// The expectations that a scenario has met, and its measurements.
-    pub(crate) const MET_EXPECTATIONS: &str = "(met expectations)";
-    pub(crate) const ALSO_BROKEN: &str = "(also broken)";
-    pub(crate) const ALSO_FOUND: &str = "(also found)";
-    pub(crate) const CASE_NUMBER: &str = "(case number)";
-    pub(crate) const SAME_TRACE: &str = "(same trace)";
-    pub(crate) const DECISIVE_MOMENT: &str = "(decisive moment)";
-    /// A verdict that only repeats the headline.
-    pub(crate) const REPEATED_VERDICT: &str = "(repeated verdict)";
-}
 
 /// The indentation of a line that continues the text behind a label.
 pub(super) const MARGIN: &str = "            ";
@@ -47,24 +28,26 @@ pub(super) struct Row {
     /// Number of items. It is more than 1 if the row replaces items that even the full report omits.
     pub count: usize,
     pub is_omitted: bool,
+    /// Whether it has a line that a program has printed.
+    pub quotes_program: bool,
 }
 
 impl Row {
     pub(super) const fn new(priority: Priority, lines: Vec<String>) -> Row {
-        Row { priority, lines, count: 1, is_omitted: false }
+        Row { priority, lines, count: 1, is_omitted: false, quotes_program: false }
     }
 }
 
 /// A part of a report that is kept, shortened or removed as a unit.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub(super) struct Entry {
-    pub topic: String,
+    pub topic: ReportTopic,
     /// The lines before the rows.
     pub lines: Vec<String>,
     pub rows: Vec<Row>,
     /// The lines after the rows.
     pub footer: Vec<String>,
-    /// The text without its reasons and advice. Only the entries of a pass have it.
+    /// The text without its reasons and advice.
     pub main_clause: String,
     /// Number of rows or further entries that were removed. A last line reports it.
     pub removed: usize,
@@ -73,12 +56,16 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    pub(super) fn new(topic: &str, lines: Vec<String>) -> Entry {
-        Entry { topic: topic.to_owned(), lines, ..Entry::default() }
+    pub(super) fn new(topic: ReportTopic, lines: Vec<String>) -> Entry {
+        Entry { topic, lines, ..Entry::default() }
     }
 
     pub(super) fn with_rows(self, rows: impl IntoIterator<Item = Row>) -> Entry {
         Entry { rows: rows.into_iter().collect(), ..self }
+    }
+
+    fn is_blank(&self) -> bool {
+        self.topic == ReportTopic::Blank
     }
 
     /// The lines to print. One mark replaces each run of omitted rows.
@@ -98,11 +85,44 @@ impl Entry {
 
     fn omission_mark(&self, count: usize) -> String {
         let count = format_number(count as u64);
-        match self.topic.as_str() {
-            topic::OUTPUT => format!("    ⋮ {count} more lines"),
-            "steps" => format!("{MARGIN}  ⋮ {count} more steps, in {}", self.full_list),
+        match self.topic {
+            ReportTopic::Quote => format!("    ⋮ {count} more lines"),
+            ReportTopic::Steps => format!("{MARGIN}  ⋮ {count} more steps, in {}", self.full_list),
             _ => format!("{MARGIN}⋮ {count} more rows"),
         }
+    }
+}
+
+/// A statement about a check, with a reason or advice that a short report can omit.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Note {
+    /// The topic of its entry.
+    pub topic: ReportTopic,
+    main_clause: String,
+    /// It starts with the punctuation that joins it to the main clause.
+    reason: String,
+}
+
+impl Note {
+    /// A note without a reason.
+    pub fn new(topic: ReportTopic, main_clause: impl Into<String>) -> Note {
+        Note { topic, main_clause: main_clause.into(), reason: String::new() }
+    }
+
+    pub(super) fn with_reason(self, reason: impl Into<String>) -> Note {
+        Note { reason: reason.into(), ..self }
+    }
+
+    /// The main clause and the reason.
+    #[must_use]
+    pub fn text(&self) -> String {
+        format!("{}{}", self.main_clause, self.reason)
+    }
+
+    /// The label and the text, for a page.
+    #[must_use]
+    pub fn to_fact(&self) -> (&'static str, String) {
+        (self.topic.label(), self.text())
     }
 }
 
@@ -113,42 +133,132 @@ pub struct Report {
 }
 
 impl Report {
-    /// Adds an entry, unless it is empty. An entry without a topic continues the last one.
+    /// A report that starts with a text without a label, such as a headline.
+    #[must_use]
+    pub fn new(text: &str) -> Report {
+        let mut report = Report::default();
+        report.add_text(ReportTopic::Text, text);
+        report
+    }
+
+    /// Adds an entry, unless it is empty.
     pub(super) fn add_entry(&mut self, entry: Entry) {
         match self.entries.last_mut() {
             _ if entry.lines.is_empty() && entry.rows.is_empty() => {}
-            Some(last) if entry.topic.is_empty() => last.lines.extend(entry.lines),
+            Some(last) if entry.topic == ReportTopic::Continuation => {
+                last.lines.extend(entry.lines)
+            }
             _ => self.entries.push(entry),
         }
     }
 
-    pub(super) fn add(&mut self, topic: &str, lines: Vec<String>) {
+    /// Adds lines that are formatted already.
+    pub fn add(&mut self, topic: ReportTopic, lines: Vec<String>) {
         self.add_entry(Entry::new(topic, lines));
     }
 
-    /// Adds a paragraph behind a label, in at most `limit` lines.
-    pub(super) fn add_labelled(&mut self, label: &str, text: &str, limit: usize) {
-        self.add(label, labelled(label, text, limit));
+    /// Adds a text that is formatted already, such as a table.
+    pub fn add_text(&mut self, topic: ReportTopic, text: &str) {
+        self.add(topic, text.lines().map(str::to_owned).collect());
     }
 
-    pub(super) fn add_blank_line(&mut self) {
-        self.add(topic::BLANK, vec![String::new()]);
+    /// Adds a text behind the label of its topic. The text is not wrapped, so commands and paths stay whole.
+    pub fn add_line(&mut self, topic: ReportTopic, text: &str) {
+        self.add_text(topic, &topic.format_line(text));
     }
 
-    /// Inserts the notes of a run, each with its label, at the end of the paragraph with the broken rule.
-    pub fn add_notes<'a>(&mut self, notes: impl IntoIterator<Item = &'a (&'static str, String)>) {
-        let rest = self.entries.split_off(self.end_of_paragraph("rule"));
-        for (label, note) in notes {
-            self.add_labelled(label, note, usize::MAX);
+    /// Adds a paragraph behind the label of its topic, in at most `limit` lines.
+    pub fn add_labelled(&mut self, topic: ReportTopic, text: &str, limit: usize) {
+        self.add_note(&Note::new(topic, text), limit);
+    }
+
+    /// Adds a note in at most `limit` lines.
+    pub fn add_note(&mut self, note: &Note, limit: usize) {
+        let entry = Entry::new(note.topic, labelled(note.topic.label(), &note.text(), limit));
+        self.add_entry(Entry { main_clause: note.main_clause.clone(), ..entry });
+    }
+
+    /// Adds each note in full.
+    pub fn add_notes(&mut self, notes: &[Note]) {
+        notes.iter().for_each(|note| self.add_note(note, usize::MAX));
+    }
+
+    /// Ends a paragraph.
+    pub fn add_blank_line(&mut self) {
+        self.add(ReportTopic::Blank, vec![String::new()]);
+    }
+
+    /// Adds all entries of another report.
+    pub fn append(&mut self, other: &Report) {
+        self.entries.extend_from_slice(&other.entries);
+    }
+
+    /// Inserts the notes of a run, each with its key, at the end of the paragraph with the broken rule.
+    pub fn insert_causes<'a>(
+        &mut self,
+        notes: impl IntoIterator<Item = &'a (&'static str, String)>,
+    ) {
+        let rest = self.entries.split_off(self.end_of_paragraph(ReportTopic::Rule));
+        for (key, note) in notes {
+            self.add_labelled(ReportTopic::of_key(key), note, usize::MAX);
         }
         self.entries.extend(rest);
     }
 
+    /// Removes all entries with this topic, and the paragraphs that become empty.
+    pub fn remove(&mut self, topic: ReportTopic) {
+        self.entries.retain(|entry| entry.topic != topic);
+        self.entries.dedup_by(|one, other| one.is_blank() && other.is_blank());
+    }
+
+    /// Removes the blank lines at the end.
+    pub fn trim_end(&mut self) {
+        while self.entries.pop_if(|entry| entry.is_blank()).is_some() {}
+    }
+
+    /// Whether it has no entries.
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// The report from its first entry with this topic on. It is empty if there is no such entry.
+    #[must_use]
+    pub fn starting_at(&self, topic: ReportTopic) -> Report {
+        let rest = self.entries.iter().skip_while(|entry| entry.topic != topic);
+        Report { entries: rest.cloned().collect() }
+    }
+
+    /// The report without its first paragraph.
+    #[must_use]
+    pub fn without_headline(&self) -> Report {
+        let rest = self.entries.iter().skip_while(|entry| !entry.is_blank()).skip(1);
+        Report { entries: rest.cloned().collect() }
+    }
+
+    /// The report on a failure up to its steps, without the paragraph on the causes and the broken rule.
+    #[must_use]
+    pub fn story(&self) -> Report {
+        let mut entries = self.entries.clone();
+        if let Some(steps) = entries.iter().position(|entry| entry.topic == ReportTopic::Steps) {
+            entries.truncate(steps + 1);
+        }
+        let paragraphs = entries.split_inclusive(Entry::is_blank);
+        let has_no_rule = |it: &&[Entry]| it.iter().all(|entry| entry.topic != ReportTopic::Rule);
+        Report { entries: paragraphs.filter(has_no_rule).flatten().cloned().collect() }
+    }
+
+    /// The full text without a line feed at its end.
+    #[must_use]
+    pub fn text(&self) -> String {
+        self.to_string().trim_end().to_owned()
+    }
+
     /// The position after the first paragraph with this topic. It is the end of the report if there is none.
-    pub(super) fn end_of_paragraph(&self, topic: &str) -> usize {
+    pub(super) fn end_of_paragraph(&self, topic: ReportTopic) -> usize {
         let entries = self.entries.iter().enumerate();
         let mut rest = entries.skip_while(|(_, entry)| entry.topic != topic);
-        rest.find(|(_, entry)| entry.topic == topic::BLANK).map_or(self.entries.len(), |it| it.0)
+        rest.find(|(_, entry)| entry.is_blank()).map_or(self.entries.len(), |it| it.0)
     }
 
     pub(super) fn lines(&self) -> Vec<String> {

@@ -7,7 +7,7 @@
 use super::abridge::{FAILURE_LINES, FEW_STEPS};
 use super::decisive_moment::decisive_moments;
 use super::describe::{format_count, format_duration, format_number};
-use super::entries::{Entry, Priority, Report, Row, topic};
+use super::entries::{Entry, Priority, Report, Row};
 use super::failure_context::{FailureContext, OpOf};
 use super::late_messages::LateMessage;
 use super::layout::{
@@ -16,6 +16,7 @@ use super::layout::{
 use super::log_line::is_own_warning;
 use super::sequence::Sequence;
 use super::symptoms::Symptoms;
+use super::topic::ReportTopic;
 use super::{program_sections, timeline};
 use schism_core::fault::{CrashPoint, Fault, Target};
 use schism_core::gauge::{describe_values, latest_values};
@@ -131,7 +132,7 @@ pub(crate) fn report_entries<N: Node>(
     let room = if is_program { picture_max } else { room.clamp(PICTURE_MIN, picture_max) };
     let timeline = timeline::timeline_lines(context, decisive, room, columns);
     let timeline = timeline.iter().map(|line| truncate(line, columns)).collect();
-    report.entries.insert(timeline_position, Entry::new(topic::TIMELINE, timeline));
+    report.entries.insert(timeline_position, Entry::new(ReportTopic::Timeline, timeline));
     report
 }
 
@@ -143,40 +144,47 @@ fn add_causes<N: Node>(
 ) {
     let (counterexample, programs) = (context.counterexample, &context.trace.remarks.programs);
     for (label, text) in context.needed_messages.iter().map(LateMessage::describe) {
-        report.add_labelled(label, &text, usize::MAX);
+        report.add_labelled(ReportTopic::Other(label), &text, usize::MAX);
     }
     for text in super::message_chain::describe_message_chain(context) {
-        report.add_labelled("message", &text, usize::MAX);
+        report.add_labelled(ReportTopic::Message, &text, usize::MAX);
     }
     if let Some([decided, noticed]) = decisive.map(|found| decisive_moments(context, found)) {
-        report.add(topic::DECISIVE_MOMENT, labelled(decided.0, &decided.1, usize::MAX));
-        report.add_labelled(noticed.0, &noticed.1, usize::MAX);
+        report.add(ReportTopic::DecisiveMoment, labelled(decided.0, &decided.1, usize::MAX));
+        report.add_labelled(ReportTopic::Noticed, &noticed.1, usize::MAX);
     }
     if let Some(split) = super::split_writes::describe_split_write(context) {
         // A fault is the more likely cause, so the abridged report then leaves this out.
         let mut actions = counterexample.schedule.steps.iter().map(|step| &step.action);
         let has_faults = actions.any(|action| matches!(action, Action::Fault(_)));
-        report.add_labelled(if has_faults { "tcp" } else { "hint" }, &split, usize::MAX);
+        let topic = if has_faults { ReportTopic::Tcp } else { ReportTopic::Other("hint") };
+        report.add_labelled(topic, &split, usize::MAX);
     }
     if counterexample.violation.failure.property == TEST_PROPERTY
         && counterexample.schedule.steps.is_empty()
     {
-        report.add_labelled("hint", PATH_HINT, usize::MAX);
+        report.add_labelled(ReportTopic::Other("hint"), PATH_HINT, usize::MAX);
     }
-    report.add_labelled("rule", &counterexample.violation.rule, 4);
-    report.add_labelled("facts", &context.fact_advice().unwrap_or_default(), usize::MAX);
-    report.add_labelled("harm", context.harm.as_deref().unwrap_or_default(), usize::MAX);
+    report.add_labelled(ReportTopic::Rule, &counterexample.violation.rule, 4);
+    report.add_labelled(ReportTopic::Facts, &context.fact_advice().unwrap_or_default(), usize::MAX);
+    report.add_labelled(
+        ReportTopic::Other("harm"),
+        context.harm.as_deref().unwrap_or_default(),
+        usize::MAX,
+    );
     for other in &context.also_broken {
         // With other nodes, these are mostly effects of the first failure.
         let details =
             if programs.is_some() { format!("; {}", other.explanation) } else { String::new() };
         let text = format!("breaks {}{details}", other.failure);
-        report.add(topic::ALSO_BROKEN, labelled("also", &text, 5));
+        report.add_labelled(ReportTopic::AlsoBroken, &text, 5);
     }
-    report.add("gauges", gauge_lines(context));
+    report.add(ReportTopic::Gauges, gauge_lines(context));
     match programs {
-        Some(programs) => report.add_labelled("observed", &programs.caveats.join(" "), 4),
-        None => report.add("your log", log_lines(context)),
+        Some(programs) => {
+            report.add_labelled(ReportTopic::Other("observed"), &programs.caveats.join(" "), 4)
+        }
+        None => report.add(ReportTopic::YourLog, log_lines(context)),
     }
 }
 
@@ -184,17 +192,17 @@ fn add_causes<N: Node>(
 fn opening<N: Node>(context: &FailureContext<'_, N>) -> Report {
     let Counterexample { name, violation, .. } = context.counterexample;
     let mut report = Report::default();
-    report.add(topic::TEXT, failure_headline(name, violation));
+    report.add(ReportTopic::Text, failure_headline(name, violation));
     report.add_blank_line();
     // Lines after the first are a table, or the output of a node.
     let (explanation, table) =
         violation.explanation.split_once('\n').unwrap_or((&violation.explanation, ""));
     let indent = |lines: Vec<String>| Vec::from_iter(lines.iter().map(|line| format!("  {line}")));
     let explanation = limit_lines(wrap_whole(explanation, WIDTH - 4), TABLE_MAX, WIDTH - 4);
-    report.add(topic::TEXT, indent(explanation));
+    report.add(ReportTopic::Text, indent(explanation));
     let add_paragraph = |report: &mut Report, text: &str| {
         report.add_blank_line();
-        report.add(topic::TEXT, indent(wrap_whole(text, WIDTH - 4)));
+        report.add(ReportTopic::Text, indent(wrap_whole(text, WIDTH - 4)));
     };
     if let Some(lost) = &context.lost_write {
         add_paragraph(&mut report, &lost.explain());
@@ -209,13 +217,13 @@ fn opening<N: Node>(context: &FailureContext<'_, N>) -> Report {
         lines.take(TABLE_MAX).map(|line| truncate(&line, WIDTH)).collect()
     };
     let rows = lines.into_iter().map(|line| Row::new(Priority::Routine, vec![line]));
-    report.add_entry(Entry::new(topic::OUTPUT, Vec::new()).with_rows(rows));
+    report.add_entry(Entry::new(ReportTopic::Quote, Vec::new()).with_rows(rows));
     let observation = observe(context.trace, context.counterexample.schedule.nodes);
     if let Some(symptoms) = Symptoms::of(violation, &observation)
         && !symptoms.detail().is_empty()
     {
         report.add_blank_line();
-        report.add(topic::TEXT, symptoms.report_lines());
+        report.add(ReportTopic::Text, symptoms.report_lines());
     }
     for cause in
         context.set_up_cause.iter().chain(&super::stalled_threads::describe_stalls(context))
@@ -229,16 +237,16 @@ fn opening<N: Node>(context: &FailureContext<'_, N>) -> Report {
 /// Adds the commands to run next. They are never wrapped, however long they are.
 fn add_commands(report: &mut Report, next: &NextCommands) {
     let commands = [
-        ("replay", &next.rerun),
-        ("reproduce", &next.reproduce),
-        ("explore", &next.explore),
-        ("log", &next.full_run),
-        ("saved", &next.saved_at),
-        ("page", &next.page),
+        (ReportTopic::Replay, &next.rerun),
+        (ReportTopic::Reproduce, &next.reproduce),
+        (ReportTopic::Explore, &next.explore),
+        (ReportTopic::Log, &next.full_run),
+        (ReportTopic::Saved, &next.saved_at),
+        (ReportTopic::Page, &next.page),
     ];
     report.add_blank_line();
-    for (label, command) in commands {
-        report.add(label, label_lines(label, command.clone()));
+    for (topic, command) in commands {
+        report.add(topic, label_lines(topic.label(), command.clone()));
     }
 }
 
@@ -327,7 +335,8 @@ pub(super) fn schedule_entry<Op: Display>(
         ));
     }
     let footer = label_lines("", footer);
-    Entry { footer, ..Entry::new("steps", header) }.with_rows(step_rows(&steps))
+    Entry { footer, ..Entry::new(ReportTopic::Steps, header) }
+        .with_rows(step_rows(&steps, &schedule.steps))
 }
 
 /// Whether the text of a step has the words `after effect N`, which a report must explain.
@@ -395,15 +404,20 @@ pub fn ineffective_steps<Op: Display>(
     label_lines("no effect", reasons.iter().flat_map(|reason| fold(reason)))
 }
 
-fn step_rows(steps: &[String]) -> Vec<Row> {
-    let row = |step: &String| Row::new(Priority::Decisive, label_lines("", fold(step)));
-    let mut rows = Vec::from_iter(steps.iter().map(row));
+fn step_rows<Op>(lines: &[String], steps: &[Step<Op>]) -> Vec<Row> {
+    let row = |line: &str, priority| Row::new(priority, label_lines("", fold(line)));
+    let priority = |step: &Step<Op>| match step.action {
+        Action::Request { .. } | Action::Load(_) => Priority::Routine,
+        _ => Priority::Decisive,
+    };
+    let mut rows =
+        Vec::from_iter(lines.iter().zip(steps).map(|(line, step)| row(line, priority(step))));
     if rows.len() > STEPS_MAX {
         let head = STEPS_MAX * 2 / 3;
         let tail = STEPS_MAX - head - 1;
         let count = rows.len() - head - tail;
         let gap = format!("  ⋮ {}", format_count(count as u64, "more step"));
-        rows.splice(head..head + count, [Row { count, ..row(&gap) }]);
+        rows.splice(head..head + count, [Row { count, ..row(&gap, Priority::Decisive) }]);
     }
     rows
 }
@@ -416,7 +430,7 @@ fn add_confidence<Op>(report: &mut Report, counterexample: &Counterexample<Op>) 
     let was_given = counterexample.cost.case == 0 && counterexample.cost.shrink_runs == 0;
     if let Some(rate) = confidence.rate {
         let text = describe_rate(rate, confidence.is_shrinking_complete, was_given);
-        return report.add_labelled("evidence", &text, 3);
+        return report.add_labelled(ReportTopic::Evidence, &text, 3);
     }
     let minimal = match (confidence.is_shrinking_complete, steps) {
         _ if confidence.tested_steps < steps => {
@@ -447,18 +461,18 @@ fn add_confidence<Op>(report: &mut Report, counterexample: &Counterexample<Op>) 
         (true, _) => format!("{} of {steps} steps are needed", confidence.needed_steps),
     };
     let digest = counterexample.digest.to_string();
-    report.add_labelled("evidence", &minimal, 2);
+    report.add_labelled(ReportTopic::Evidence, &minimal, 2);
     if confidence.same_trace_twice {
         let text = format!("two runs gave the same trace, {}", &digest[..8]);
-        report.add(topic::SAME_TRACE, labelled("", &text, 2));
+        report.add_labelled(ReportTopic::SameTrace, &text, 2);
     } else {
         let text = "two runs gave DIFFERENT traces: the nodes depend on something outside of Io";
-        report.add(topic::TEXT, labelled("", text, 2));
+        report.add_labelled(ReportTopic::Text, text, 2);
     }
     if confidence.moved_runs > 0 {
         let (runs, failures) = (confidence.moved_runs, confidence.moved_failures);
         let moved = format!("{failures} of {runs} neighbours, with other seeds or times, fail too");
-        report.add(topic::TEXT, labelled("", &moved, 2));
+        report.add_labelled(ReportTopic::Text, &moved, 2);
     }
 }
 
@@ -489,16 +503,16 @@ fn describe_rate(rate: FailureRate, is_shrinking_complete: bool, was_given: bool
 fn add_cost<Op>(report: &mut Report, counterexample: &Counterexample<Op>) {
     let cost = &counterexample.cost;
     let has_case_number = cost.case > 0 && !cost.from_corpus;
-    let found = if has_case_number { topic::CASE_NUMBER } else { "found" };
-    report.add(found, labelled("found", &hunt(cost), 2));
-    report.add_labelled("shrunk", &shrink(counterexample), 2);
+    let found = if has_case_number { ReportTopic::CaseNumber } else { ReportTopic::Other("found") };
+    report.add_labelled(found, &hunt(cost), 2);
+    report.add_labelled(ReportTopic::Shrunk, &shrink(counterexample), 2);
     let other_failures = cost
         .other_failures
         .iter()
         .map(|(failure, case)| format!("{failure} (case {})", format_number(*case)));
     let other_failures = other_failures.collect::<Vec<String>>().join(" · ");
     if !other_failures.is_empty() {
-        report.add(topic::ALSO_FOUND, labelled("also", &format!("found {other_failures}"), 2));
+        report.add_labelled(ReportTopic::AlsoFound, &format!("found {other_failures}"), 2);
     }
 }
 

@@ -70,6 +70,11 @@ impl Activity {
         truncate(&(fate + &self.text), limit.saturating_sub(width(&more))) + &more
     }
 
+    /// Whether it is a line that a program has printed.
+    pub(crate) fn is_program_output(&self) -> bool {
+        self.receiver.is_none() && !is_own_note(&self.text)
+    }
+
     /// The whole text, in the notation of the log and in at most `limit` columns.
     pub(crate) fn describe(&self, limit: usize, name: impl Fn(NodeId) -> String) -> String {
         let node = name(self.node);

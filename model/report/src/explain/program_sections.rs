@@ -7,9 +7,10 @@ use super::exchanges::{QuotedExchange, quoted_exchanges};
 use super::failure_context::FailureContext;
 use super::full_run::node_name;
 use super::layout::{fold, label_lines, labelled, printable, truncate};
-use super::program_activity::ProgramActivity;
+use super::program_activity::{Activity, ProgramActivity};
 use super::select_events::select_events;
 use super::sequence::Sequence;
+use super::topic::ReportTopic;
 use schism_core::node::Node;
 use schism_history::time::Time;
 use schism_recording::trace::EventKind;
@@ -32,21 +33,33 @@ pub(super) fn add_evidence<N: Node>(
     if context.trace.remarks.programs.is_none() {
         return;
     }
-    let row = |(time, text, priority): (Time, String, Priority)| {
-        Row::new(priority, vec![truncate(&format!("{:>12}  {text}", time.to_string()), columns)])
+    let row = |time: Time, text: &str, priority, quotes_program| {
+        let line = truncate(&format!("{:>12}  {text}", time.to_string()), columns);
+        Row { quotes_program, ..Row::new(priority, vec![line]) }
     };
-    let entry = |label, text: &str| Entry::new(label, labelled(label, text, usize::MAX));
+    let entry = |topic: ReportTopic, text: &str| {
+        Entry::new(topic, labelled(topic.label(), text, usize::MAX))
+    };
     let earlier_entries = report.entries.len();
-    report.add("sent", exchange_lines(quoted_exchanges(context)));
+    report.add(ReportTopic::Sent, exchange_lines(quoted_exchanges(context)));
     if let Some(comparison) = &context.comparison {
-        let rows = comparison.examples(context, DIFFERENCES_MAX).into_iter().map(row);
-        report.add_entry(entry("compared", &comparison.describe(context)).with_rows(rows));
+        // Only the output of programs is decisive in a comparison.
+        let rows = comparison.examples(context, DIFFERENCES_MAX).into_iter();
+        let rows = rows.map(|(time, text, priority)| {
+            row(time, &text, priority, priority == Priority::Decisive)
+        });
+        report
+            .add_entry(entry(ReportTopic::Compared, &comparison.describe(context)).with_rows(rows));
     }
     let rows = activity_rows(context, columns - ROW_MARGIN);
     if let Some(counts) = describe_record(context) {
         let text = if rows.is_empty() { counts } else { counts + ", among them:" };
-        let rows = rows.into_iter().map(row);
-        report.add_entry(entry("recorded", &text).with_rows(rows));
+        let rows = rows.into_iter().map(|(time, text, activity)| {
+            let priority =
+                if activity.is_reaction { Priority::Decisive } else { Priority::Routine };
+            row(time, &text, priority, activity.is_program_output())
+        });
+        report.add_entry(entry(ReportTopic::Recorded, &text).with_rows(rows));
     }
     if report.entries.len() > earlier_entries {
         report.add_blank_line();
@@ -78,11 +91,11 @@ pub(crate) fn notable_activity<N: Node>(
     activity_rows(context, width).into_iter().map(|(time, text, _)| (time, text)).collect()
 }
 
-/// Like [`notable_activity`], with the priority of each row.
+/// Like [`notable_activity`], with the activity that each row describes.
 fn activity_rows<N: Node>(
     context: &FailureContext<'_, N>,
     width: usize,
-) -> Vec<(Time, String, Priority)> {
+) -> Vec<(Time, String, Activity)> {
     let activity = ProgramActivity::find(context, &select_events(context).0);
     // A sequence diagram has the messages that belong to the failure.
     let activity = if Sequence::of(context).is_some() { activity.only_output() } else { activity };
@@ -93,10 +106,10 @@ fn activity_rows<N: Node>(
         true => (activity.only_traffic(), ACTIVITY_MAX / 2 + reactions),
         false => (activity, ACTIVITY_MAX),
     };
-    let rows = activity.notable(count).into_iter().map(|(time, it)| {
-        let priority = if it.is_reaction { Priority::Decisive } else { Priority::Routine };
-        (time, it.describe(width, name), priority)
-    });
+    let rows = activity
+        .notable(count)
+        .into_iter()
+        .map(|(time, it)| (time, it.describe(width, name), it.clone()));
     rows.collect()
 }
 
@@ -120,6 +133,6 @@ pub(crate) fn tested<N: Node>(context: &FailureContext<'_, N>) -> Vec<(&'static 
 
 pub(super) fn add_tested<N: Node>(report: &mut Report, context: &FailureContext<'_, N>) {
     for (label, text) in tested(context) {
-        report.add(label, label_lines(label, fold(&text)));
+        report.add(ReportTopic::of_key(label), label_lines(label, fold(&text)));
     }
 }

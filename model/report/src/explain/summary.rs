@@ -4,8 +4,10 @@
 //! reached and faults that never took effect.
 
 use super::describe::{format_count, format_duration, format_number};
-use super::gaps::{UNTESTED, gap_notes, name_all};
-use super::layout::{WIDTH, join_lines, label_lines, labelled, wrap};
+use super::entries::{Note, Report};
+use super::gaps::{CAUTION, gap_notes, name_all, untested};
+use super::layout::{WIDTH, join_lines, labelled, wrap};
+use super::topic::ReportTopic::{self, Other};
 use schism_core::availability::{AVAILABLE, Availability};
 use schism_core::expectation::ExpectationResult;
 use schism_core::fault::{FaultKind, Nemesis, REMOVE_MEMBER, is_action_word, is_version_change};
@@ -23,6 +25,12 @@ use std::time::Duration;
 /// holds the reasons why the pass shows nothing, if there are any.
 #[must_use]
 pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String]) -> String {
+    pass_entries(name, tally, claim, vacuous).to_string()
+}
+
+/// The entries of [`pass_report`].
+#[must_use]
+pub fn pass_entries(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String]) -> Report {
     let verdict = match (tally.stopped, vacuous.is_empty()) {
         (true, _) => "STOPPED, unknown",
         (false, false) if misses_condition(vacuous) => "VACUOUS",
@@ -31,19 +39,21 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
         (false, true) => "passed",
     };
     let attempts = headline(tally);
-    let mut lines = vec![format!("{name}: {verdict}   {attempts}")];
-    if lines[0].chars().count() > WIDTH {
-        lines = vec![format!("{name}: {verdict}")];
-        lines.extend(labelled("tried", &attempts, 2));
+    let first_line = format!("{name}: {verdict}   {attempts}");
+    let mut report = Report::new(&first_line);
+    if first_line.chars().count() > WIDTH {
+        report = Report::new(&format!("{name}: {verdict}"));
+        report.add_labelled(Other("tried"), &attempts, 2);
     }
     for reason in vacuous {
-        lines.extend(labelled("reason", reason, usize::MAX));
+        report.add_labelled(Other("reason"), reason, usize::MAX);
     }
-    lines.extend(counts_and_missing(
-        "reached",
+    add_counts(
+        &mut report,
+        ReportTopic::Reached,
         reached_conditions(tally),
         &tally.never_reached().map(str::to_owned).collect::<Vec<_>>(),
-    ));
+    );
     let kinds = FaultKind::ALL.into_iter().zip(tally.faults);
     let effective = kinds.filter(|(kind, n)| claim.includes(*kind) && *n > 0);
     let effective = effective
@@ -51,37 +61,37 @@ pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String
         .collect();
     let account = tally.account();
     let missing = account.untried(|topic| topic == Topic::Fault);
-    lines.extend(counts_and_missing("faults", effective, &missing));
-    lines.extend(longest_fault(tally));
-    lines.extend(labelled("actions", &successful_actions(account), usize::MAX));
+    add_counts(&mut report, Other("faults"), effective, &missing);
+    report.add_labelled(Other("faults"), &longest_fault(tally), 1);
+    report.add_labelled(Other("actions"), &successful_actions(account), usize::MAX);
     let commands = account.of(Topic::Command).filter(|(_, entry)| entry.completed > 0);
     let commands =
         commands.map(|(name, entry)| format!("{name} {}", format_number(entry.completed)));
     let missing = account.untried(|topic| topic == Topic::Command);
-    lines.extend(counts_and_missing("tests", commands.collect(), &missing));
+    add_counts(&mut report, Other("tests"), commands.collect(), &missing);
     // For programs, the lines on facts say which clauses were checked.
     let has_facts = account.of(Topic::Fact).next().is_some();
-    lines.extend(gap_lines(tally, vacuous, |topic| match topic {
+    add_gaps(&mut report, tally, vacuous, |topic| match topic {
         Topic::Clause => !has_facts,
         _ => ![Topic::Fault, Topic::Command].contains(&topic),
-    }));
-    lines.extend(labelled("recovery", &recovery(account), 3));
-    lines.extend(program_fact_lines(account));
-    lines.extend(small_case_lines(account));
-    lines.extend(labelled("coverage", &new_behaviour(tally), 2));
-    lines.extend(code_lines(tally));
-    lines.extend(labelled("sabotage", &sabotage_results(tally), usize::MAX));
-    lines.extend(labelled("messages", &messages(tally), 4));
+    });
+    report.add_labelled(Other("recovery"), &recovery(account), 3);
+    report.add_notes(&fact_notes(account));
+    report.add_labelled(Other("covered"), &covered_cases(account), 3);
+    report.add_labelled(ReportTopic::Coverage, &new_behaviour(tally), 2);
+    add_code_coverage(&mut report, tally);
+    report.add_labelled(Other("sabotage"), &sabotage_results(tally), usize::MAX);
+    report.add_labelled(Other("messages"), &messages(tally), 4);
     if tally.operations != [0; 3]
         || tally.evidence.commands + tally.evidence.assertions + tally.evidence.healthy_nodes == 0
     {
-        lines.extend(labelled("clients", &operations(tally), 2));
+        report.add_labelled(Other("clients"), &operations(tally), 2);
     }
-    lines.extend(labelled("unknown", &unknown(tally), usize::MAX));
-    lines.extend(labelled("evidence", &tally.evidence.to_string(), 2));
-    lines.extend(judge_entry(account).into_iter().flat_map(judge_lines));
-    lines.extend(rerun_lines(tally));
-    join_lines(&lines)
+    report.add_labelled(Other("unknown"), &unknown(tally), usize::MAX);
+    report.add_labelled(ReportTopic::Evidence, &tally.evidence.to_string(), 2);
+    add_judge(&mut report, judge_entry(account));
+    add_reruns(&mut report, tally);
+    report
 }
 
 /// The account has an entry for a sabotage if its result is unknown.
@@ -94,24 +104,22 @@ fn sabotage_results(tally: &Tally) -> String {
     texts.collect::<Vec<String>>().join(" · ")
 }
 
-/// The lines about cases that ran twice, and about saved failures.
-fn rerun_lines(tally: &Tally) -> Vec<String> {
-    let mut lines = Vec::new();
+/// Adds the lines about cases that ran twice, and about saved failures.
+fn add_reruns(report: &mut Report, tally: &Tally) {
     if tally.repeated_cases > 0 {
         let text = format!(
             "{} ran twice, with the same traces",
             format_count(tally.repeated_cases, "case")
         );
-        lines.extend(labelled("", &text, 2));
+        report.add_labelled(ReportTopic::Continuation, &text, 2);
     }
     if tally.passing_saved_failures > 0 {
         let text = format!(
             "{} ran first and passed",
             format_count(tally.passing_saved_failures, "saved failure")
         );
-        lines.extend(labelled("saved", &text, 2));
+        report.add_labelled(Other("saved"), &text, 2);
     }
-    lines
 }
 
 fn successful_actions(account: &Account) -> String {
@@ -122,14 +130,15 @@ fn successful_actions(account: &Account) -> String {
     counts.collect::<Vec<String>>().join(" · ")
 }
 
-/// The clauses of the reference model that the facts of programs have let it check, and what to report next. Each text
-/// has a label.
+/// The clauses of the reference model that the facts of programs have let it check, and what to report next.
 #[must_use]
-pub fn fact_notes(account: &Account) -> Vec<(&'static str, String)> {
+pub fn fact_notes(account: &Account) -> Vec<Note> {
     let reported = || account.of(Topic::Fact).map(|(name, _)| name);
     let needs = Needs::named(reported());
     let own: Vec<&str> = reported().filter(|name| needs.names().all(|it| it != *name)).collect();
-    let mut notes = Vec::from_iter((!own.is_empty()).then(|| ("own facts", own.join(" · "))));
+    let mut notes = Vec::from_iter(
+        (!own.is_empty()).then(|| Note::new(ReportTopic::OwnFacts, own.join(" · "))),
+    );
     if needs == Needs::default() {
         return notes;
     }
@@ -141,63 +150,69 @@ pub fn fact_notes(account: &Account) -> Vec<(&'static str, String)> {
     };
     let checked: Vec<Clause> = Clause::ALL.into_iter().filter(is_checked).collect();
     let all = Clause::ALL.len();
-    let text = match checked.len() {
-        0 => "no replication rule was checked, since the nodes report too few events".to_owned(),
-        count if count == all => format!("all {all} replication rules were checked"),
-        count => format!("{count} of {all} replication rules were checked: {}", names(checked)),
-    };
-    notes.push(("coverage", text));
+    let coverage = |text: String| Note::new(ReportTopic::Coverage, text);
+    notes.push(match checked.len() {
+        0 => coverage("no replication rule was checked".to_owned())
+            .with_reason(", since the nodes report too few events"),
+        count if count == all => coverage(format!("all {all} replication rules were checked")),
+        count => coverage(format!("{count} of {all} replication rules were checked"))
+            .with_reason(format!(": {}", names(checked))),
+    });
     let may_be_exact = account.of(Topic::Name).all(|(name, _)| name != UNUSED_EXACT);
     if let Some((added, clauses)) = needs.best_addition(may_be_exact) {
         let added = added.names().collect::<Vec<&str>>().join(", ");
-        notes.push(("add next", format!("{added}, to check: {}", names(clauses))));
+        notes.push(Note::new(
+            ReportTopic::AddNext,
+            format!("{added}, to check: {}", names(clauses)),
+        ));
     }
     notes
 }
 
-fn small_case_lines(account: &Account) -> Vec<String> {
+fn covered_cases(account: &Account) -> String {
     let startups = Some(account.startups.len() as u64).filter(|count| *count > 0);
     let startups = startups.map(|count| format_count(count, "startup"));
     let parts = Vec::from_iter(account.small_cases.describe().into_iter().chain(startups));
-    labelled("covered", &parts.join("; "), 3)
+    parts.join("; ")
 }
 
-fn program_fact_lines(account: &Account) -> Vec<String> {
-    fact_notes(account).iter().flat_map(|(label, text)| labelled(label, text, usize::MAX)).collect()
-}
-
-/// All that limits what the pass of a single run shows. Each text has a label.
+/// All that limits what the pass of a single run shows.
 #[must_use]
-pub fn limits_of_run(account: &Account) -> Vec<(&'static str, String)> {
+pub fn limits_of_run(account: &Account) -> Vec<Note> {
     let is_wanted = |topic| [Topic::Pattern, Topic::Name, Topic::Property].contains(&topic);
     [fact_notes(account), gap_notes(account, is_wanted)].concat()
 }
 
-/// All that weakens the pass of a search, unless it is `printed` already. Things that never happened are listed only
-/// for the wanted topics.
-fn gap_lines(tally: &Tally, printed: &[String], is_wanted: impl Fn(Topic) -> bool) -> Vec<String> {
+/// Adds all that weakens the pass of a search, unless it is `printed` already. Things that never happened are listed
+/// only for the wanted topics.
+fn add_gaps(
+    report: &mut Report,
+    tally: &Tally,
+    printed: &[String],
+    is_wanted: impl Fn(Topic) -> bool,
+) {
     let (account, reach) = (tally.account(), tally.fault_reach);
     let mut notes = Vec::new();
     if reach.hit_cluster && account.recoveries().is_some() && availability_checks(account).is_none()
     {
-        notes.push((UNTESTED, "progress during faults, which only `available` checks".to_owned()));
+        notes.push(untested("progress during faults", ", which only `available` checks"));
     }
     if reach.hit_cluster && !reach.caused_change && !longest_fault(tally).is_empty() {
-        let text = if reach.had_leader {
-            "failover, since no fault caused a reported change of leader or members"
+        notes.push(if reach.had_leader {
+            untested("failover", ", since no fault caused a reported change of leader or members")
         } else {
-            "whether nodes notice faults, since none reported a leader or a change of members"
-        };
-        notes.push((UNTESTED, text.to_owned()));
+            let reason = ", since none reported a leader or a change of members";
+            untested("whether nodes notice faults", reason)
+        });
     }
     notes.extend(gap_notes(account, is_wanted));
-    notes.retain(|(_, text)| !printed.contains(text));
-    let lines = |(label, text): (&str, String)| match label {
-        // A command must stay in one line.
-        "replay" | "file" => label_lines(label, [text]),
-        _ => labelled(label, &text, usize::MAX),
-    };
-    notes.into_iter().flat_map(lines).collect()
+    for note in notes.iter().filter(|note| !printed.contains(&note.text())) {
+        match note.topic {
+            // A command must stay in one line.
+            ReportTopic::Replay | ReportTopic::File => report.add_line(note.topic, &note.text()),
+            _ => report.add_note(note, usize::MAX),
+        }
+    }
 }
 
 /// Each condition that was reached, with its number of cases.
@@ -216,54 +231,70 @@ pub fn misses_condition(vacuous: &[String]) -> bool {
 /// unnoticed. `longer` says how to search longer.
 #[must_use]
 pub fn summary(name: &str, tally: &Tally, claim: &Nemesis, seed: u64, longer: &str) -> String {
+    summary_entries(name, tally, claim, seed, longer).to_string()
+}
+
+/// The entries of [`summary`].
+#[must_use]
+pub fn summary_entries(
+    name: &str,
+    tally: &Tally,
+    claim: &Nemesis,
+    seed: u64,
+    longer: &str,
+) -> Report {
     let from = if tally.paths.is_some() { String::new() } else { format!(", seed {seed}") };
     let attempts = format!("{} in {}{from}", cases(tally), format_duration(tally.elapsed));
-    let mut lines = vec![format!("{name}: passed   {attempts}")];
+    let mut report = Report::new(&format!("{name}: passed   {attempts}"));
     let faults = format_count(tally.effective_faults(), "fault");
-    lines.extend(labelled("evidence", &format!("{}, {faults}", tally.evidence), 2));
+    report.add_labelled(ReportTopic::Evidence, &format!("{}, {faults}", tally.evidence), 2);
     let judge = judge_entry(tally.account()).filter(|entry| entry.completed < entry.tried);
-    lines.extend(judge.into_iter().flat_map(judge_lines));
-    lines.extend(longest_fault(tally));
+    add_judge(&mut report, judge);
+    report.add_labelled(Other("faults"), &longest_fault(tally), 1);
     if tally.evidence.assertions > 0 {
-        lines.extend(labelled("reached", &reached_conditions(tally).join(" · "), usize::MAX));
+        report.add_labelled(
+            ReportTopic::Reached,
+            &reached_conditions(tally).join(" · "),
+            usize::MAX,
+        );
     }
-    lines.extend(program_fact_lines(tally.account()));
-    lines.extend(small_case_lines(tally.account()));
+    report.add_notes(&fact_notes(tally.account()));
+    report.add_labelled(Other("covered"), &covered_cases(tally.account()), 3);
     let new = new_behaviour(tally);
     if is_unfinished(tally) && !new.is_empty() {
-        lines.extend(labelled("coverage", &format!("{new}; {longer}"), 2));
+        let note = Note::new(ReportTopic::Coverage, new).with_reason(format!("; {longer}"));
+        report.add_note(&note, 2);
     }
-    lines.extend(code_lines(tally));
+    add_code_coverage(&mut report, tally);
     let missing: Vec<&str> = tally.never_reached().collect();
     if !missing.is_empty() {
-        let text = name_all(["condition", "conditions"], &missing) + ", which no case reached";
-        lines.extend(labelled(UNTESTED, &text, usize::MAX));
+        let conditions = name_all(["condition", "conditions"], &missing);
+        report.add_note(&untested(conditions, ", which no case reached"), usize::MAX);
     }
     // Nodes need not report every kind of fact.
-    lines.extend(gap_lines(tally, &[], |topic| topic != Topic::Clause));
+    add_gaps(&mut report, tally, &[], |topic| topic != Topic::Clause);
     let unnoticed = tally.sabotage.iter().filter(|result| result.is_unnoticed());
     let unnoticed: Vec<&str> = unnoticed.map(|result| result.sabotage.description()).collect();
     if !unnoticed.is_empty() {
         let text = format!("the test missed these planted bugs: {}", unnoticed.join(", "));
-        lines.extend(labelled("caution", &text, usize::MAX));
+        report.add_labelled(CAUTION, &text, usize::MAX);
     }
-    lines.extend(duplicate_lines(tally, claim));
-    join_lines(&lines)
+    report.add_labelled(CAUTION, &duplicate_advice(tally, claim), usize::MAX);
+    report
 }
 
 /// Real networks duplicate messages, so a failure under that sabotage is a bug of the system.
-fn duplicate_lines(tally: &Tally, claim: &Nemesis) -> Vec<String> {
+fn duplicate_advice(tally: &Tally, claim: &Nemesis) -> String {
     let mut caught = tally.sabotage.iter().filter(|result| result.first_failing_case.is_some());
     if !caught.any(|result| result.sabotage == schism_core::sabotage::Sabotage::EveryMessageTwice) {
-        return Vec::new();
+        return String::new();
     }
     let advice = if claim.includes(schism_core::fault::FaultKind::Doubles) {
         "search longer"
     } else {
         "add `doubles` to the fault model"
     };
-    let text = format!("a case failed when messages arrived twice; {advice} to find the bug");
-    labelled("caution", &text, usize::MAX)
+    format!("a case failed when messages arrived twice; {advice} to find the bug")
 }
 
 fn judge_entry(account: &Account) -> Option<&Entry> {
@@ -273,17 +304,19 @@ fn judge_entry(account: &Account) -> Option<&Entry> {
         .map(|(_, entry)| entry)
 }
 
-fn judge_lines(entry: &Entry) -> Vec<String> {
+fn add_judge(report: &mut Report, entry: Option<&Entry>) {
+    let Some(entry) = entry else { return };
     let [judged, all] = [format_number(entry.completed), format_count(entry.tried, "case")];
-    labelled("", &format!("your `judge` checked {judged} of {all}"), 1)
+    let text = format!("your `judge` checked {judged} of {all}");
+    report.add_labelled(ReportTopic::Continuation, &text, 1);
 }
 
-fn code_lines(tally: &Tally) -> Vec<String> {
-    code_facts(tally, 4).iter().flat_map(|(label, text)| labelled(label, text, 4)).collect()
+fn add_code_coverage(report: &mut Report, tally: &Tally) {
+    code_facts(tally, 4).iter().for_each(|note| report.add_note(note, 4));
 }
 
-/// Says how much of a program ran, and names its largest areas that did not. Each text has a label.
-pub fn code_facts(tally: &Tally, areas_max: usize) -> Vec<(&'static str, String)> {
+/// Says how much of a program ran, and names its largest areas that did not.
+pub fn code_facts(tally: &Tally, areas_max: usize) -> Vec<Note> {
     let files = tally.behaviours.code.iter().chain(&tally.behaviours.libraries);
     files.flat_map(|code| facts_of_file(code, tally, areas_max)).collect()
 }
@@ -292,11 +325,11 @@ fn facts_of_file(
     code: &schism_recording::sighting::CodeReach,
     tally: &Tally,
     areas_max: usize,
-) -> Vec<(&'static str, String)> {
+) -> Vec<Note> {
     if code.notices_probes {
         let reason = "it behaves differently with them, and may check its own code";
-        return vec![(
-            "caution",
+        return vec![Note::new(
+            CAUTION,
             format!("{} ran without coverage breakpoints and preemption: {reason}", code.program),
         )];
     }
@@ -310,7 +343,7 @@ fn facts_of_file(
         case => format!("no more after case {}", format_number(case)),
     };
     let text = format!(
-        "{} of {} of {} ran ({}%); {growth}",
+        "{} of {} of {} ran ({}%)",
         format_number(reached),
         format_count(all, "function"),
         code.program,
@@ -319,17 +352,18 @@ fn facts_of_file(
     let areas = code.unreached_areas().into_iter().take(areas_max);
     let areas: Vec<String> =
         areas.map(|area| format!("{} ({})", area.name, area.functions)).collect();
-    let facts = [("coverage", text), ("never ran", areas.join(" · "))];
-    facts.into_iter().filter(|(_, text)| !text.is_empty()).collect()
+    let mut notes = vec![Note::new(ReportTopic::Coverage, text).with_reason(format!("; {growth}"))];
+    notes.extend((!areas.is_empty()).then(|| Note::new(ReportTopic::NeverRan, areas.join(" · "))));
+    notes
 }
 
-fn longest_fault(tally: &Tally) -> Vec<String> {
+fn longest_fault(tally: &Tally) -> String {
     let longest = tally.fault_reach.longest;
     if longest.is_zero() || tally.paths.is_some() {
-        return Vec::new();
+        return String::new();
     }
     let format = if longest.as_millis() == 0 { format_precise_duration } else { format_duration };
-    labelled("faults", &format!("the longest lasted {}", format(longest)), 1)
+    format!("the longest lasted {}", format(longest))
 }
 
 /// How often the system served clients while a node was away; `None` if it need not.
@@ -398,11 +432,11 @@ fn word_of(kind: FaultKind, claim: &Nemesis) -> &'static str {
 }
 
 /// Lists counts, and the names of what never happened.
-fn counts_and_missing(label: &str, mut parts: Vec<String>, missing: &[String]) -> Vec<String> {
+fn add_counts(report: &mut Report, topic: ReportTopic, mut parts: Vec<String>, missing: &[String]) {
     if !missing.is_empty() {
         parts.push(format!("never happened: {}", missing.join(", ")));
     }
-    labelled(label, &parts.join(" · "), usize::MAX)
+    report.add_labelled(topic, &parts.join(" · "), usize::MAX);
 }
 
 fn messages(tally: &Tally) -> String {
@@ -572,28 +606,44 @@ pub fn expectations_report(
     not_reached: &[String],
     ineffective: &[String],
 ) -> String {
-    let mut lines = Vec::new();
-    let mut entry = |time: &str, mark: char, words: &str, below: &str| {
+    expectation_entries(results, not_reached, ineffective).to_string()
+}
+
+/// The entries of [`expectations_report`].
+#[must_use]
+pub fn expectation_entries(
+    results: &[ExpectationResult],
+    not_reached: &[String],
+    ineffective: &[String],
+) -> Report {
+    let mut report = Report::default();
+    let mut entry = |time: &str, (mark, topic), words: &str, below: &str| {
         let room = WIDTH - MARGIN;
         let mut words = wrap(words, room).into_iter();
-        lines.push(format!("  {time:>9} {mark} {}", words.next().unwrap_or_default()));
+        let mut lines = vec![format!("  {time:>9} {mark} {}", words.next().unwrap_or_default())];
         lines.extend(words.chain(wrap(below, room)).map(|line| format!("{:MARGIN$}{line}", "")));
+        report.add(topic, lines);
     };
     for result in results {
         let mark = match result.met {
-            Some(true) => '✓',
-            Some(false) => '✗',
-            None => '?',
+            Some(true) => ('✓', ReportTopic::MetExpectations),
+            Some(false) => ('✗', ReportTopic::Text),
+            None => ('?', ReportTopic::Text),
         };
         entry(&result.at.to_string(), mark, &result.expected, &result.observed);
     }
     for words in not_reached {
-        entry("never", '?', words, "the event that it waited for did not happen");
+        entry(
+            "never",
+            ('?', ReportTopic::Text),
+            words,
+            "the event that it waited for did not happen",
+        );
     }
     for words in ineffective {
-        entry("", '!', words, "");
+        entry("", ('!', ReportTopic::Text), words, "");
     }
-    join_lines(&lines)
+    report
 }
 
 /// Formats the measurements of a scenario: throughput, share of failed operations, slowest

@@ -20,8 +20,6 @@ use schism_recording::trace::LastActivity;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The words with which an explanation quotes the error of a node's `ready` or `health` check.
-const LAST_CHECK: &str = "When it was last asked: ";
 const ERRORS_MAX: usize = 2;
 const LINES_MAX: usize = 3;
 /// Maximum width of a pattern. The end of a long line mostly has fields that vary.
@@ -107,9 +105,12 @@ impl Symptoms {
             errors.retain(|node, _| leads(node));
         }
         let errors = errors.into_iter().map(|(node, text)| (Some(node), text));
+        let is_this = |recorded: &Violation| {
+            recorded.at == violation.at && recorded.failure.wide_clause() == failure.wide_clause()
+        };
         let of_command = match missed.map(|missed| &missed.miss) {
             Some(Miss::Test { last_failure, .. }) => last_failure.as_deref(),
-            _ => violation.explanation.split_once(LAST_CHECK).map(|(_, error)| error),
+            _ => remarks.check_error.as_deref().filter(|_| remarks.violation.iter().any(is_this)),
         };
         let of_command = of_command.and_then(|text| Some((None, text.lines().last()?)));
         let errors = group_errors(errors.chain(of_command));

@@ -10,7 +10,7 @@ use crate::engine::run::try_run;
 use crate::engine::saved::shrink_saved::refresh_saved;
 use crate::engine::settings::{env_var, print_to_stderr, report_folder, running_test};
 use schism_history::error::Error;
-use schism_report::explain::abridge_pass;
+use schism_report::explain::ReportTopic;
 use schism_report::html_report;
 use schism_search::saved_failure;
 use schism_search::saved_failure::orphans::Regressions;
@@ -86,28 +86,25 @@ pub(super) fn report_schedule(mut engine: Engine, schedule: Schedule<AnyOp>) -> 
 
 /// Writes the files of a result, and returns the text to print. That is abridged only if a file has the full report.
 fn store_result(name: &str, id: &str, mut checked: CheckReport) -> String {
-    let summary = std::mem::take(&mut checked.summary);
-    checked.add_line(repeat_hint(&checked));
+    let summary = checked.summary_entries().clone();
+    checked.add_entry(ReportTopic::Other("seed"), repeat_hint(&checked));
     let is_verbose = env_var("SCHISM_VERBOSE").is_some_and(|value| value != "0");
     let details = write_last_report(id, &checked).filter(|_| !is_verbose);
     let folder = write_run_folder(&checked);
     if checked.verdict == CheckVerdict::Pass {
-        for line in &checked.record.warnings {
-            print_to_stderr(format!("warning: {name}:\n  {line}"));
+        for (topic, text) in &checked.record.warnings {
+            print_to_stderr(format!("warning: {name}:\n{}", topic.format_line(text)));
         }
         folder.and_then(Result::err).into_iter().for_each(print_to_stderr);
     } else {
-        checked.add_line(folder.map(|folder| match folder {
-            Ok(folder) => format!("folder    {}", folder.display()),
-            Err(error) => format!("folder    {error}"),
-        }));
+        let folder = folder
+            .map(|it| it.map_or_else(|error| error.to_string(), |path| path.display().to_string()));
+        checked.add_entry(ReportTopic::Other("folder"), folder);
     }
     match details.map(|path| path.display().to_string()) {
-        Some(path) if checked.counterexample.is_some() => {
-            checked.abridge_failure(&checked.report, &path)
-        }
+        Some(path) if checked.counterexample.is_some() => checked.entries().abridge_failure(&path),
         Some(path) if checked.verdict == CheckVerdict::Pass && !summary.is_empty() => {
-            format!("{}\n  details   {path}", abridge_pass(&summary))
+            format!("{}\n{}", summary.abridge_pass(), ReportTopic::Details.format_line(&path))
         }
         _ => checked.report,
     }
@@ -162,7 +159,7 @@ fn run_as_test(mut engine: Engine, name: &str) -> Result<CheckReport, Error> {
 /// The line of a report that says how to repeat the same cases, if the result comes from a hunt.
 fn repeat_hint(checked: &CheckReport) -> Option<String> {
     let hunted = checked.seed != 0 && checked.tally.cases > 0;
-    hunted.then(|| format!("seed      PROPTEST_RNG_SEED={} repeats the same cases", checked.seed))
+    hunted.then(|| format!("PROPTEST_RNG_SEED={} repeats the same cases", checked.seed))
 }
 
 /// Prints the saved failures of the package that nothing replays, once for all tests of this process.

@@ -103,8 +103,8 @@ fn schedule_to_explore(
     }
     let saved_results = replay_saved(engine);
     for (path, result) in &saved_results.replayed {
-        if let Some(line) = result.report_line(path) {
-            print(&format!("  {line}"));
+        if let Some((topic, text)) = result.report_line(path) {
+            print(&topic.format_line(&text));
         }
     }
     if let Some(first) = saved_results.failing.first() {

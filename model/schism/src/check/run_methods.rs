@@ -16,7 +16,7 @@ use crate::engine::run::run_scenario::{
     count_kept_expectations, judge_recorded_scenario, run_file, run_scenario,
 };
 use crate::engine::run::try_run;
-use crate::engine::saved::confirm::{Cautions, confirm};
+use crate::engine::saved::confirm::{ConfirmationEntries, confirm};
 use crate::engine::saved::replay::replay_text;
 use crate::engine::saved::shrink_saved::shrink_saved;
 use crate::engine::shrink::shrink_failure;
@@ -29,6 +29,7 @@ use schism_history::error::Error;
 use schism_history::seed::Seed;
 use schism_history::verdict::Violation;
 use schism_recording::trace::{Digest, Trace};
+use schism_report::explain::Report;
 use schism_search::any_node::{AnyNode, AnyOp, erase, erase_without_views, restore};
 use schism_search::counterexample::{Cost, Counterexample};
 use schism_search::saved_failure::SavedFailure;
@@ -137,17 +138,17 @@ impl<N: Node> Check<N> {
         path: Option<&Path>,
         progress: &mut dyn FnMut(u64),
     ) -> Result<Confirmation, Error> {
-        Ok(self.confirm_with_cautions(saved, path, progress)?.0)
+        Ok(self.confirm_with_entries(saved, path, progress)?.0)
     }
 
-    /// Also returns the things that limit what the replay shows, each with its label.
+    /// Like [`Check::confirm`]. Also returns the entries for a report.
     #[doc(hidden)]
-    pub fn confirm_with_cautions(
+    pub fn confirm_with_entries(
         self,
         saved: &SavedFailure,
         path: Option<&Path>,
         progress: &mut dyn FnMut(u64),
-    ) -> Result<(Confirmation, Cautions), Error> {
+    ) -> Result<(Confirmation, ConfirmationEntries), Error> {
         confirm(self.engine(), saved, path, progress)
     }
 
@@ -214,6 +215,17 @@ impl<N: Node> Check<N> {
         refresh: bool,
         progress: &mut dyn FnMut(u64),
     ) -> Result<Option<SavedShrinkResult>, Error> {
+        Ok(self.shrink_with_entries(saved, refresh, progress)?.map(|(result, _)| result))
+    }
+
+    /// Like [`Check::shrink_saved`]. Also returns the entries of the report.
+    #[doc(hidden)]
+    pub fn shrink_with_entries(
+        self,
+        saved: &SavedFailure,
+        refresh: bool,
+        progress: &mut dyn FnMut(u64),
+    ) -> Result<Option<(SavedShrinkResult, Report)>, Error> {
         shrink_saved(self.engine(), saved, refresh, progress)
     }
 

@@ -32,7 +32,7 @@ use schism_recording::observation::observe;
 use schism_recording::trace::{End, Trace, WAITING_LABEL};
 use schism_report::erased::{failure_article, failure_report};
 use schism_report::explain::failure_context::FailureContext;
-use schism_report::explain::{self, NextCommands};
+use schism_report::explain::{self, NextCommands, ReportTopic, SuggestedCommand};
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::counterexample::Counterexample;
 use schism_search::identity::{Identity, message_digest};
@@ -85,9 +85,8 @@ pub(crate) fn report_failure(
     context.harm = checked.record.harm.as_ref().map(|harm| harm.text.clone());
     let next = suggested_commands(&engine.subject, &engine.settings, counterexample, file);
     let mut entries = failure_report(&context, decisive.as_ref(), &next, engine.settings.columns);
-    entries.add_notes(relevant_notes(&trace, &counterexample.violation));
-    checked.report = entries.to_string();
-    checked.record.entries = entries;
+    entries.insert_causes(relevant_notes(&trace, &counterexample.violation));
+    checked.set_report(entries);
     let article = || Box::new(failure_article(&context, decisive.as_ref(), &next));
     checked.article = has_page.then(article);
     checked.set_failure(&counterexample.violation.failure);
@@ -108,20 +107,24 @@ pub(crate) fn report_failure(
         checked.record.files = run_files(&engine.settings, saved.to_text(), &trace);
     }
     checked.record.also_broken = context.also_broken.iter().map(|it| it.failure.clone()).collect();
-    checked.add_line(next_runs_line(engine, counterexample, &next));
+    let replay = file.and_then(|file| replay_of_file(&engine.subject, &engine.settings, file, &[]));
+    if let Some((topic, command)) = next_runs(engine, counterexample, replay.as_ref()) {
+        checked.add_entry(topic, command.to_string());
+    }
     let Counterexample { schedule, violation, .. } = counterexample;
-    checked.add_line(debug_command::debug_line(&next, &trace, violation));
+    let debug = debug_command::debug_command(&next, replay.as_ref(), &trace, violation);
+    checked.add_entry(ReportTopic::Debug, debug);
     checked.add_line(engine.subject.debug_if_asked(schedule, Some(violation.at)).err());
     if !trace.remarks.logs.is_empty() {
-        checked.add_line(Some(
-            match save_logs(&work_folder(&engine.subject), &explain::node_logs(&trace.remarks)) {
-                Ok(path) => format!("output    {}", path.display()),
-                Err(error) => format!("output    of the nodes could not be saved: {error}"),
-            },
-        ));
+        let saved = save_logs(&work_folder(&engine.subject), &explain::node_logs(&trace.remarks));
+        let text = match saved {
+            Ok(path) => path.display().to_string(),
+            Err(error) => format!("of the nodes could not be saved: {error}"),
+        };
+        checked.add_entry(ReportTopic::Output, text);
     }
-    for (label, path) in engine.runner().save_record(&trace) {
-        checked.add_line(Some(format!("{label:<10}{}", path.display())));
+    for (key, path) in engine.runner().save_record(&trace) {
+        checked.add_entry(ReportTopic::of_key(key), path.display().to_string());
     }
 }
 
@@ -135,41 +138,48 @@ fn relevant_notes<'a>(
     trace.remarks.notes.iter().filter(move |(label, _)| is_hang || *label != WAITING_LABEL)
 }
 
-/// The line with the command that makes the runs of a target file that were left out.
-fn next_runs_line(
+/// The command that makes the runs of a target file that were left out.
+fn next_runs(
     engine: &Engine,
     found: &Counterexample<AnyOp>,
-    next: &NextCommands,
-) -> Option<String> {
+    replay: Option<&SuggestedCommand>,
+) -> Option<(ReportTopic, SuggestedCommand)> {
     let (subject, settings) = (&engine.subject, &engine.settings);
-    let is_costly = settings.command.is_some() && subject.policy().has_costly_programs;
-    let replay = next.rerun.as_ref().filter(|_| is_costly)?;
+    let replay = replay.filter(|_| subject.policy().has_costly_programs)?;
     if found.cost.case > 0 && !found.confidence.is_shrinking_complete {
-        return Some(format!("shrink    {}", replay.replacen(" replay", " shrink", 1)));
+        return Some((ReportTopic::Shrink, replay.for_subcommand("shrink", &[])?));
     }
-    (engine.is_quick || skips_reruns(subject, settings))
-        .then(|| format!("explain   {}", replay.replacen(" replay", " replay --explain", 1)))
+    let explain = replay.for_subcommand("replay", &["--explain"])?;
+    (engine.is_quick || skips_reruns(subject, settings)).then_some((ReportTopic::Explain, explain))
 }
 
-/// The option that names the target file, if the comment of a saved failure leads to another one from here.
-pub(crate) fn target_option(
+/// The command that replays a saved failure with these flags; `None` in a test.
+pub(crate) fn replay_of_file(
     subject: &Subject<AnyNode>,
     settings: &Settings,
     file: &Path,
-) -> String {
-    let has_option = settings.command.as_ref().is_some_and(|it| it.contains(" --target "));
+    flags: &[&str],
+) -> Option<SuggestedCommand> {
+    let mut command = settings.replay_command()?;
+    if let Some(name) = other_target(subject, file).filter(|_| !command.has_option("--target")) {
+        command = command.with_arguments(["--target", &name]);
+    }
+    let command = command.with_arguments([file.display().to_string()]).with_arguments(flags);
+    Some(command.with_shell_words(&node_arguments(settings)))
+}
+
+/// The name of the target file, if the comment of a saved failure leads to another one from here.
+fn other_target(subject: &Subject<AnyNode>, file: &Path) -> Option<String> {
     let named = read_regular(file).ok().and_then(|saved| saved.target);
     let is_scenario = named.as_ref().is_some_and(|name| name.starts_with("scenario:"));
     match (subject.owner(), named.map(|name| Owner::new(&name, false))) {
         (Owner::TargetFile { path, .. }, Some(Owner::TargetFile { path: other, .. }))
             if path == other =>
         {
-            String::new()
+            None
         }
-        (Owner::TargetFile { name, .. }, _) if !has_option && !is_scenario => {
-            format!(" --target {}", quote::shell(&name))
-        }
-        _ => String::new(),
+        (Owner::TargetFile { name, .. }, _) if !is_scenario => Some(name),
+        _ => None,
     }
 }
 
@@ -182,31 +192,32 @@ fn suggested_commands(
 ) -> NextCommands {
     let name = &subject.name;
     let page = settings.page.as_ref().map(|page| page.display().to_string());
-    if let Some(command) = &settings.command {
-        let nodes = node_arguments(settings);
-        let target = file.map(|file| target_option(subject, settings, file)).unwrap_or_default();
-        let rerun_with = |option: &str| {
-            let file = quote::shell(&file?.display().to_string());
-            Some(format!("{command}{target} {file}{option}{nodes}"))
-        };
-        let (rerun, full_run) = (rerun_with(""), rerun_with(" --log"));
+    if let Some(command) = settings.replay_command() {
+        let replay_with = |flags| replay_of_file(subject, settings, file?, flags);
+        let replay = replay_with(&[]);
+        let derive =
+            |subcommand| Some(replay.as_ref()?.for_subcommand(subcommand, &[])?.to_string());
         // Without a file, the schedule itself is passed on standard input.
         let reproduce = file.is_none().then(|| {
             let schedule = quote::shell(&subject.pin_version(counterexample.schedule.one_line()));
-            let has_target = command.contains(" --target ");
-            let target = format!(" --target {}", quote::shell(name));
-            let target = if has_target { "" } else { &target };
-            format!("echo {schedule} | {command} -{target}{nodes}")
+            let target = (!command.has_option("--target")).then_some(["--target", name]);
+            let arguments = ["-"].into_iter().chain(target.into_iter().flatten());
+            let command = command.clone().with_arguments(arguments);
+            format!("echo {schedule} | {}", command.with_shell_words(&node_arguments(settings)))
         });
         // A broken `--within` bound shows only in a replay with that bound, so the Explorer is
         // not suggested.
-        let explorable = rerun.as_ref().filter(|rerun| {
-            !rerun.contains(" --within ") && subject.capabilities().controls_events()
-        });
-        let explore = explorable.map(|rerun| rerun.replacen(" replay", " explore", 1));
-        let confirm = rerun.as_ref().map(|rerun| rerun.replacen(" replay", " confirm", 1));
-        let saved_at = None;
-        return NextCommands { rerun, reproduce, explore, confirm, full_run, saved_at, page };
+        let is_explorable =
+            !command.has_option("--within") && subject.capabilities().controls_events();
+        return NextCommands {
+            rerun: replay.as_ref().map(ToString::to_string),
+            reproduce,
+            explore: derive("explore").filter(|_| is_explorable),
+            confirm: derive("confirm"),
+            full_run: replay_with(&["--log"]).map(|command| command.to_string()),
+            saved_at: None,
+            page,
+        };
     }
     let line = quote::shell(&subject.pin_version(counterexample.schedule.one_line()));
     let test = test_filter(subject);

@@ -41,7 +41,7 @@ use schism_history::seed::Seed;
 use schism_history::verdict::Violation;
 use schism_recording::behaviour::Topic;
 use schism_recording::trace::{End, Trace};
-use schism_report::explain;
+use schism_report::explain::{self, Note, ReportTopic};
 use schism_report::html_report::{Article, chart_article};
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::counterexample::{Counterexample, Tally};
@@ -107,20 +107,19 @@ pub(crate) fn try_run(
     };
     if checked.counterexample.is_some() && engine.policy().has_costly_programs {
         let time = explain::format_duration(earlier + clock.elapsed());
-        checked.add_line(Some(format!("took      {time} in all")));
+        checked.add_entry(ReportTopic::Took, format!("{time} in all"));
     }
     checked.record.search = search;
-    checked.add_line(shard_line(&engine.settings));
+    checked.add_entry(ReportTopic::Other("shard"), shard_line(&engine.settings));
     Ok(checked)
 }
 
 /// The result of a search that has ended before its first case.
 fn without_cases(engine: &Engine, report: String) -> CheckReport {
-    CheckReport {
-        report,
-        seed: engine.settings.base_seed().0,
-        ..CheckReport::new(&engine.subject.name)
-    }
+    let mut checked = CheckReport::new(&engine.subject.name);
+    checked.seed = engine.settings.base_seed().0;
+    checked.set_text(report);
+    checked
 }
 
 /// The end of a command whose search has a time limit.
@@ -228,7 +227,8 @@ pub(crate) fn report_hunt(
         (Err(error), Some(first)) => {
             // An error in the hunt must not hide a failure that is known.
             let mut checked = report_saved_failure(engine, first)?;
-            checked.add_line(Some(format!("search    ended with an error: {error}")));
+            checked
+                .add_entry(ReportTopic::Other("search"), format!("ended with an error: {error}"));
             saved_results.count(&mut checked.tally);
             list_saved_files(&mut checked, saved_results, &failing, Some(&first.path));
             return Ok(checked);
@@ -250,7 +250,7 @@ pub(crate) fn report_hunt(
     match (&finding, failing.first()) {
         (Finding::Nondeterminism { schedule, difference }, _) => {
             checked.verdict = CheckVerdict::Unknown;
-            checked.report = explain_difference(&engine.subject, schedule, difference);
+            checked.set_text(explain_difference(&engine.subject, schedule, difference));
         }
         (Finding::Failure(found), _) if is_first(found) => {
             reported = saver.path();
@@ -259,17 +259,21 @@ pub(crate) fn report_hunt(
         (_, Some(first)) => {
             reported = Some(&first.path);
             checked = report_saved_failure(engine, first)?;
-            checked.add_line(Some(if saver.path() == Some(&first.path) {
-                format!("found     {}", first.saved.origin)
+            if saver.path() == Some(&first.path) {
+                checked.add_entry(ReportTopic::Other("found"), first.saved.origin.clone());
             } else {
-                hunt_line(first, &finding, tally.cases)
-            }));
+                checked.add_entry(
+                    ReportTopic::Other("saved"),
+                    hunt_line(first, &finding, tally.cases),
+                );
+            }
         }
         (_, None) => finish_without_failure(engine, &mut checked, (seed, hunt), &mut tally),
     }
-    checked.add_line(saver.error.as_ref().map(|error| format!("not saved  {error}")));
+    checked.add_entry(ReportTopic::NotSaved, saver.error.as_ref().map(ToString::to_string));
     let identity = checked.record.identity.as_ref();
-    checked.add_line(identity.and_then(|it| saved_results.describe_namesake_mark(it)));
+    let mark = identity.and_then(|it| saved_results.describe_namesake_mark(it));
+    checked.add_entry(ReportTopic::Other("marked"), mark);
     checked.seed = seed.0;
     (checked.tally, checked.record.statistics) = (tally, statistics);
     list_saved_files(&mut checked, saved_results, &failing, reported);
@@ -340,7 +344,7 @@ fn finish_without_failure(
         }
     }
     warning_files::save_warnings(engine, tally.account_mut());
-    checked.report = explain::pass_report(&engine.subject.name, tally, claim, &checked.vacuous);
+    checked.set_report(explain::pass_entries(&engine.subject.name, tally, claim, &checked.vacuous));
     show_undecided_case(&engine.subject, &engine.settings, checked, tally);
     if checked.verdict == CheckVerdict::Pass {
         let longer = match engine.settings.command {
@@ -351,11 +355,9 @@ fn finish_without_failure(
                 format!("search longer, with PROPTEST_CASES={cases}")
             }
         };
-        checked.summary = explain::summary(&engine.subject.name, tally, claim, seed.0, &longer);
-        if let Some(hint) = tally.lost_commits_hint() {
-            checked.summary = format!("{}\n  {hint}\n", checked.summary.trim_end());
-            checked.add_line(Some(hint));
-        }
+        let name = &engine.subject.name;
+        checked.set_summary(explain::summary_entries(name, tally, claim, seed.0, &longer));
+        checked.add_line(tally.lost_commits_hint());
     }
     // An example that takes long is worth it only for a page that somebody asked for.
     let is_cheap = engine.settings.has_run_folder && engine.policy().affordable(EXAMPLES) > 0;
@@ -369,8 +371,8 @@ fn finish_without_failure(
     if let Some(paths) = &tally.paths {
         checked.add_section(&explain::model_paths_report(paths));
     }
-    let line = "stopped   before the end; everything that was tested until then passed";
-    checked.add_line(stopped.then(|| line.to_owned()));
+    let line = "before the end; everything that was tested until then passed";
+    checked.add_entry(ReportTopic::Other("stopped"), stopped.then(|| line.to_owned()));
 }
 
 /// Shows the schedule of the first case without a verdict, and keeps it in a file. A case of programs depends on
@@ -392,20 +394,22 @@ fn show_undecided_case(
         lines.truncate(UNDECIDED_LINES_MAX);
         lines.push("  …");
     }
-    checked.add_line(Some(format!("schedule  {}", lines.join("\n            "))));
+    checked.add_entry(ReportTopic::Other("schedule"), lines.join("\n            "));
     let text = file_of_schedule(subject, settings, &case.schedule);
     let folder = work_folder(subject);
     let path = folder.join("last-unknown.schedule");
     let written = std::fs::create_dir_all(&folder)
         .and_then(|()| schism_core::result_file::write(&path, &text));
     let file = schism_core::quote::shell(&path.display().to_string());
-    checked.add_line(Some(match (written, &settings.command) {
-        (Err(error), _) => format!("not saved  {file}: {error}"),
-        (Ok(()), Some(command)) => {
-            format!("replay    {command} {file} --log{}", node_arguments(settings))
+    match (written, settings.replay_command()) {
+        (Err(error), _) => checked.add_entry(ReportTopic::NotSaved, format!("{file}: {error}")),
+        (Ok(()), Some(replay)) => {
+            let replay = replay.with_shell_words(&file).with_arguments(["--log"]);
+            let replay = replay.with_shell_words(&node_arguments(settings));
+            checked.add_entry(ReportTopic::Replay, replay.to_string());
         }
-        (Ok(()), None) => format!("file      {file}"),
-    }));
+        (Ok(()), None) => checked.add_entry(ReportTopic::File, file),
+    }
     checked.record.files.push((SCHEDULE_FILE.to_owned(), text));
 }
 
@@ -429,7 +433,7 @@ fn example_article(engine: &Engine, seed: Seed, tally: &Tally) -> Article {
     let cases = explain::format_count(tally.cases, "case");
     let headline = format!("{cases}, all properties held");
     let mut article = chart_article(&subject.name, headline, (&schedule, &trace), &claimed);
-    article.facts.extend(explain::code_facts(tally, PAGE_AREAS_MAX));
+    article.facts.extend(explain::code_facts(tally, PAGE_AREAS_MAX).iter().map(Note::to_fact));
     article
 }
 
@@ -454,7 +458,7 @@ fn hunt_line<O>(reported: &FailingFile, finding: &Finding<O>, cases: u64) -> Str
         Finding::Failure(found) => format!("case {} fails in another way", found.cost.case),
         _ => format!("none of {cases} new cases fails in the same way"),
     };
-    format!("saved     a saved failure still fails; {hunted}")
+    format!("a saved failure still fails; {hunted}")
 }
 
 /// Adds the saved files to a report: those that fail but are not `reported`, and those with an unusual
@@ -468,7 +472,10 @@ fn list_saved_files(
     for file in failing.iter().filter(|file| reported != Some(&file.path)) {
         let place = file.path.display();
         let how = if file.neighbours.is_some() { ", in a neighbour of" } else { "" };
-        checked.add_line(Some(format!("also      {}{how}\n            {place}", file.failure)));
+        checked.add_entry(
+            ReportTopic::Other("also"),
+            format!("{}{how}\n            {place}", file.failure),
+        );
         let saved = &file.saved;
         // A file that was read has its comments in its text.
         let text = if saved.explanation.is_empty() { saved.text.clone() } else { saved.to_text() };
@@ -479,11 +486,13 @@ fn list_saved_files(
     checked.record.neighbours.clone_from(&saved_results.neighbours);
     checked.add_neighbour_notes();
     let lines = saved_results.replayed.iter().filter_map(|(path, result)| result.report_line(path));
-    for line in lines.chain(saved_results.skipped.iter().cloned()) {
-        checked.record.warnings.push(line.clone());
-        checked.add_line(Some(line));
+    for (topic, text) in lines.chain(saved_results.skipped.iter().cloned()) {
+        checked.record.warnings.push((topic, text.clone()));
+        checked.add_entry(topic, text);
     }
-    saved_results.changes.iter().for_each(|line| checked.add_line(Some(line.clone())));
+    for (topic, text) in &saved_results.changes {
+        checked.add_entry(*topic, text.clone());
+    }
 }
 
 const ADVICE_FOR_NODES: &str = "Look for a clock, a thread,\n  \

@@ -22,6 +22,7 @@ use schism_core::schedule::Schedule;
 use schism_history::error::Error;
 use schism_history::sorting::sort_by_key;
 use schism_history::verdict::{Failure, Violation};
+use schism_report::explain::ReportTopic;
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::counterexample::{Counterexample, Tally};
 use schism_search::failures::{DistinctFailure, FailureStatus};
@@ -43,9 +44,9 @@ pub(crate) struct SavedResults {
     /// The failures that files mark as known.
     pub known: Vec<DistinctFailure>,
     /// Lines about files whose programs have changed, or that show a known failure.
-    pub changes: Vec<String>,
+    pub changes: Vec<(ReportTopic, String)>,
     /// Lines about files that seem to belong to another test.
-    pub skipped: Vec<String>,
+    pub skipped: Vec<(ReportTopic, String)>,
     /// The files with [`FixVerdict::lacks_check`]. They give a warning, and leave the verdict of the search alone.
     unchecked: Vec<PathBuf>,
 }
@@ -92,9 +93,8 @@ impl SavedResults {
             true => "the test has failed with another message".to_owned(),
             false => format!("it needs {}, and this run has {}", mark.faults, run.faults),
         };
-        (!self.is_known(run)).then(|| {
-            format!("marked    a known failure has this name, but {reason}:\n            {file}")
-        })
+        (!self.is_known(run))
+            .then(|| format!("a known failure has this name, but {reason}:\n            {file}"))
     }
 
     /// Whether a saved schedule fails like this.
@@ -171,7 +171,7 @@ pub(crate) fn replay_saved(engine: &Engine) -> SavedResults {
     let mut files = Vec::new();
     for (path, saved) in read_saved_files(&engine.subject, &engine.settings) {
         match saved.as_ref().ok().and_then(|it| describe_foreign(&engine.subject, &path, it)) {
-            Some(message) => results.skipped.push(format!("skipped   {message}")),
+            Some(message) => results.skipped.push((ReportTopic::Other("skipped"), message)),
             None => files.push((saved.and_then(validate_mark), path)),
         }
     }
@@ -218,7 +218,7 @@ pub(crate) fn replay_saved(engine: &Engine) -> SavedResults {
 }
 
 /// A line about a marked file that fails in a way that it does not mark.
-fn advice_for_mark(file: &FailingFile) -> Option<String> {
+fn advice_for_mark(file: &FailingFile) -> Option<(ReportTopic, String)> {
     file.saved.known_reason()?;
     let mut lines = format!("the line\n            # fails  {}", file.failure);
     if lacks_test_name(&file.failure) {
@@ -226,7 +226,10 @@ fn advice_for_mark(file: &FailingFile) -> Option<String> {
         lines = format!("{lines}\n            and the line\n            {}", message.trim_end());
     }
     let path = file.path.display();
-    Some(format!("marked    {path} marks another failure; if this is the same bug, add {lines}"))
+    Some((
+        ReportTopic::Other("marked"),
+        format!("{path} marks another failure; if this is the same bug, add {lines}"),
+    ))
 }
 
 /// A message if a file cannot be parsed, and seems to belong to another check of this test or to another test.
@@ -247,15 +250,21 @@ fn describe_foreign(
 }
 
 /// A line about a file that was saved with kinds of fault which the check does not have.
-fn unclaimed_faults(subject: &Subject<AnyNode>, file: &FailingFile) -> Option<String> {
+fn unclaimed_faults(
+    subject: &Subject<AnyNode>,
+    file: &FailingFile,
+) -> Option<(ReportTopic, String)> {
     let claim = subject.parse(&file.saved.text).ok()?.claim;
     let kinds = claim.kinds().filter(|kind| !subject.shape.claim.includes(*kind));
     let words: Vec<&str> = kinds.map(FaultKind::word).collect();
     (!words.is_empty()).then(|| {
-        format!(
-            "saved     the current fault model lacks `{}`; if that is intended, delete\n            {}",
-            words.join(" "),
-            file.path.display()
+        (
+            ReportTopic::Other("saved"),
+            format!(
+                "the current fault model lacks `{}`; if that is intended, delete\n            {}",
+                words.join(" "),
+                file.path.display()
+            ),
         )
     })
 }
@@ -309,14 +318,15 @@ fn replay_marked_file(
 
 fn replay_file(engine: &Engine, path: PathBuf, saved: SavedFailure, results: &mut SavedResults) {
     let changes = engine.subject.changed_programs(&saved).into_iter();
-    results.changes.extend(changes.map(|text| format!("changed   {}: {text}", path.display())));
+    results.changes.extend(
+        changes.map(|text| (ReportTopic::Other("changed"), format!("{}: {text}", path.display()))),
+    );
     let mut replay = replay_with_limit(engine, &saved);
     results.neighbours.extend(replay.neighbours.clone().map(|it| (path.clone(), it)));
     if let Some(now) = replay.identity().filter(|now| results.is_known(now)) {
-        results.changes.push(format!(
-            "known     {} shows a known failure, {}",
-            path.display(),
-            now.failure
+        results.changes.push((
+            ReportTopic::Other("known"),
+            format!("{} shows a known failure, {}", path.display(), now.failure),
         ));
         replay = replay_with_limit(engine, &SavedFailure { failure: None, ..saved.clone() });
     }

@@ -5,6 +5,7 @@ use proptest::test_runner::{Config, RngSeed, TestRunner};
 use schism_core::campaign::{Effort, ReplayRuns, Shard, StopFlag};
 use schism_history::history::History;
 use schism_history::seed::Seed;
+use schism_report::explain::SuggestedCommand;
 use schism_search::any_node::AnySpec;
 use schism_search::saved_failure::owner::default_root;
 use schism_search::saved_failure::{self, folder_name};
@@ -78,6 +79,8 @@ pub struct Settings {
     /// The command that replays a saved file, such as `schism replay`, for the report. If `None`,
     /// the report suggests `cargo test`.
     pub command: Option<String>,
+    /// The parts of `command`, if [`Settings::set_replay_command`] has set it.
+    command_parts: Option<SuggestedCommand>,
     /// The command that starts the nodes, if the user chose it. Saved failures and suggested commands
     /// repeat it after `--`.
     pub node_command: Option<String>,
@@ -178,6 +181,7 @@ impl Settings {
             planned_cases: Arc::default(),
             stop: StopFlag::default(),
             command: None,
+            command_parts: None,
             node_command: None,
             node_options: String::new(),
             page: None,
@@ -194,6 +198,19 @@ impl Settings {
             has_env_cases,
             proptest: config,
         }
+    }
+
+    /// Sets [`Settings::command`], and keeps its parts.
+    #[doc(hidden)]
+    pub fn set_replay_command(&mut self, command: &SuggestedCommand) {
+        (self.command, self.command_parts) = (Some(command.to_string()), Some(command.clone()));
+    }
+
+    /// The parts of [`Settings::command`]. They are read from its text only if the user has assigned to the field.
+    pub(crate) fn replay_command(&self) -> Option<SuggestedCommand> {
+        let text = self.command.as_ref()?;
+        let parts = self.command_parts.clone().filter(|parts| parts.to_string() == *text);
+        Some(parts.unwrap_or_else(|| SuggestedCommand::parse_replay(text)))
     }
 
     pub(crate) fn default_cases(&mut self, cases: u64) {

@@ -77,6 +77,7 @@ where
         let text = format!(
             "{name} was not healthy {waited:?} after all faults had ended. When it was last asked: {error}"
         );
+        self.state.record_check_error(Some(error.to_owned()));
         self.state.fail(&UNHEALTHY, vec![node], text).headline =
             format!("{name} does not become healthy");
     }

@@ -1,8 +1,10 @@
 //! Draws a sequence diagram as text: a lane for each service, and the text of each row beside the lanes.
 
 use super::{Row, RowKind, Sequence};
-use crate::explain::entries::{self, Entry, Report, topic};
+use crate::explain::entries::{self, Entry, Report};
 use crate::explain::layout::{WIDTH, truncate, width, wrap, wrap_whole};
+use crate::explain::log_line::is_own_note;
+use crate::explain::topic::ReportTopic;
 
 /// The width of the times with their margins.
 const GUTTER: usize = 12;
@@ -15,7 +17,7 @@ impl Sequence {
     pub(crate) fn add_to(&self, report: &mut Report, columns: usize) {
         let add_paragraph = |report: &mut Report, text: &str| {
             let lines = wrap_whole(text, WIDTH - 4).into_iter().map(|line| format!("  {line}"));
-            report.add(topic::TEXT, lines.collect());
+            report.add(ReportTopic::Text, lines.collect());
             report.add_blank_line();
         };
         let longest = self.lanes.iter().map(|(_, name)| width(name)).max().unwrap_or(0);
@@ -35,9 +37,10 @@ impl Sequence {
                 let [time, lanes] = std::mem::replace(&mut start, [String::new(), idle.clone()]);
                 format!("{time:>10}  {lanes}  {text}")
             });
-            entries::Row::new(row.priority, lines.collect())
+            let quotes_program = row.kind == RowKind::Log && !is_own_note(&row.text);
+            entries::Row { quotes_program, ..entries::Row::new(row.priority, lines.collect()) }
         });
-        report.add_entry(Entry::new(topic::DIAGRAM, headings).with_rows(rows));
+        report.add_entry(Entry::new(ReportTopic::Diagram, headings).with_rows(rows));
         add_paragraph(report, &self.caption);
     }
 

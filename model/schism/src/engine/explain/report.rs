@@ -5,7 +5,7 @@ use crate::engine::subject::RunVerdict;
 use crate::engine::subject::Subject;
 use schism_history::error::Error;
 use schism_history::verdict::Violation;
-use schism_report::explain::{self, format_count, format_number, labelled};
+use schism_report::explain::{self, Note, Report, ReportTopic, format_count, format_number};
 use schism_report::html_report::Article;
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::counterexample::{Counterexample, Tally};
@@ -142,33 +142,75 @@ impl CheckReport {
         Article { name: self.name.clone(), verdict, headline, report, ..Article::default() }
     }
 
-    /// Adds a section to the report, and to the summary if there is one.
-    pub(crate) fn add_section(&mut self, section: &str) {
-        for text in [&mut self.report, &mut self.summary] {
-            if !text.is_empty() {
-                text.truncate(text.trim_end().len());
-                text.push('\n');
+    /// The entries of the report, to which a command can add its own.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn entries(&self) -> Report {
+        let mut entries = self.record.entries.clone();
+        entries.trim_end();
+        entries
+    }
+
+    /// The entries of the summary.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn summary_entries(&self) -> &Report {
+        &self.record.summary_entries
+    }
+
+    pub(crate) fn set_report(&mut self, entries: Report) {
+        (self.report, self.record.entries) = (entries.to_string(), entries);
+    }
+
+    /// Starts the report with a text that is always printed in full.
+    pub(crate) fn set_text(&mut self, text: String) {
+        (self.record.entries, self.report) = (Report::new(&text), text);
+    }
+
+    pub(crate) fn set_summary(&mut self, entries: Report) {
+        (self.summary, self.record.summary_entries) = (entries.to_string(), entries);
+    }
+
+    /// Adds entries to the report, and to the summary if there is one. `text` is their printed form.
+    fn append(&mut self, added: &Report, text: &str) {
+        let report = Some((&mut self.report, &mut self.record.entries));
+        let has_summary = !self.summary.is_empty();
+        let summary = has_summary.then_some((&mut self.summary, &mut self.record.summary_entries));
+        for (printed, entries) in report.into_iter().chain(summary).filter(|_| !added.is_empty()) {
+            if !printed.is_empty() {
+                printed.truncate(printed.trim_end().len());
+                printed.push('\n');
             }
-        }
-        self.report.push_str(section);
-        if !self.summary.is_empty() {
-            self.summary.push_str(section);
+            printed.push_str(text);
+            entries.trim_end();
+            entries.append(added);
         }
     }
 
-    /// Shortens `text`, which is the report on this failure with any lines that a command has added. `details` says
-    /// where the rest is.
+    /// Adds the entries that `add` creates to the report, and to the summary if there is one.
+    pub(crate) fn add_entries(&mut self, add: impl FnOnce(&mut Report)) {
+        let mut added = Report::default();
+        add(&mut added);
+        self.append(&added, &added.text());
+    }
+
+    /// Adds a text that is formatted already, and always printed in full.
+    pub(crate) fn add_section(&mut self, section: &str) {
+        self.append(&Report::new(section), section);
+    }
+
+    /// Adds a text behind the label of its topic, if there is a text. It is not wrapped.
     #[doc(hidden)]
-    #[must_use]
-    pub fn abridge_failure(&self, text: &str, details: &str) -> String {
-        self.record.entries.abridge_within(text, details)
+    pub fn add_entry(&mut self, topic: ReportTopic, text: impl Into<Option<String>>) {
+        if let Some(text) = text.into() {
+            self.add_entries(|report| report.add_line(topic, &text));
+        }
     }
 
     /// Adds the parts of the account that limit what the pass of one run shows.
     pub(crate) fn add_warnings(&mut self) {
-        for (label, text) in explain::limits_of_run(self.tally.account()) {
-            self.add_section(&explain::labelled(label, &text, usize::MAX).join("\n"));
-        }
+        let notes = explain::limits_of_run(self.tally.account());
+        self.add_entries(|report| report.add_notes(&notes));
     }
 
     /// Appends a line to the report, if there is one.
@@ -184,10 +226,10 @@ impl CheckReport {
         &self.record.neighbours
     }
 
-    /// The texts about the neighbours of the saved failures that count as fixed, each with a label.
+    /// The notes on the neighbours of the saved failures that count as fixed.
     #[doc(hidden)]
     #[must_use]
-    pub fn neighbour_notes(&self) -> Vec<(&'static str, String)> {
+    pub fn neighbour_notes(&self) -> Vec<Note> {
         let fixed = || self.neighbours().iter().filter(|(_, it)| it.failing.is_none());
         let files = fixed().count() as u64;
         if files == 0 {
@@ -217,22 +259,22 @@ impl CheckReport {
         };
         let text =
             format!("{tried} of {whose} ran, and none failed as saved{unknown}; {before}{small}");
-        let mut notes = vec![("similar", text)];
+        let mut notes = vec![Note::new(ReportTopic::Other("similar"), text)];
         for (path, result) in fixed() {
             let has_file = !path.as_os_str().is_empty();
             let of = if has_file { format!(" of {}", path.display()) } else { String::new() };
             notes.extend(result.other_failures.iter().map(|(failure, count)| {
                 let neighbours = format_count(*count, "neighbour");
-                ("note", format!("{neighbours}{of} failed in another way, {failure}"))
+                let text = format!("{neighbours}{of} failed in another way, {failure}");
+                Note::new(ReportTopic::Other("note"), text)
             }));
         }
         notes
     }
 
     pub(crate) fn add_neighbour_notes(&mut self) {
-        for (label, text) in self.neighbour_notes() {
-            self.add_section(&labelled(label, &text, usize::MAX).join("\n"));
-        }
+        let notes = self.neighbour_notes();
+        self.add_entries(|report| report.add_notes(&notes));
     }
 
     pub(crate) fn set_verdict(&mut self, verdict: &RunVerdict) {
@@ -295,19 +337,21 @@ impl ReplayResult {
 
     /// The line of a report about the saved failure in this file; `None` if there is nothing
     /// unusual.
-    pub(crate) fn report_line(&self, path: &Path) -> Option<String> {
+    pub(crate) fn report_line(&self, path: &Path) -> Option<(ReportTopic, String)> {
         const GUARDS_NOTHING: &str = "\n            the file guards nothing in this run";
         let path = path.display();
         match self {
-            ReplayResult::Unreadable(error) => {
-                Some(format!("invalid   {path}: {error}; correct or delete it"))
-            }
+            ReplayResult::Unreadable(error) => Some((
+                ReportTopic::Other("invalid"),
+                format!("{path}: {error}; correct or delete it"),
+            )),
             ReplayResult::Unknown(reason) => {
-                Some(format!("unknown   {path}: {reason}{GUARDS_NOTHING}"))
+                Some((ReportTopic::Other("unknown"), format!("{path}: {reason}{GUARDS_NOTHING}")))
             }
-            _ if self.is_stale() => {
-                Some(format!("stale     {path}: fewer of its steps took effect{GUARDS_NOTHING}"))
-            }
+            _ if self.is_stale() => Some((
+                ReportTopic::Other("stale"),
+                format!("{path}: fewer of its steps took effect{GUARDS_NOTHING}"),
+            )),
             _ => None,
         }
     }

@@ -31,8 +31,10 @@ pub(crate) const SCHEDULE_FILE: &str = "run.schedule";
 pub(crate) struct RunRecord {
     /// The name and the content of each file.
     pub files: Vec<(String, String)>,
-    /// The entries of the report on a failure, from which it is abridged.
+    /// The entries of [`CheckReport::report`].
     pub entries: explain::Report,
+    /// The entries of [`CheckReport::summary`].
+    pub summary_entries: explain::Report,
     /// `None` if a single schedule ran.
     pub search: Option<SearchRecord>,
     /// The failures that the report only names.
@@ -42,7 +44,7 @@ pub(crate) struct RunRecord {
     /// See [`CheckReport::neighbours`].
     pub neighbours: Vec<(PathBuf, NeighbourResult)>,
     /// The lines about saved failures that guard nothing.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<(explain::ReportTopic, String)>,
     pub harm: Option<Harm>,
     /// Whether only the gaps of its account keep a search from a pass.
     pub has_only_gaps: bool,
@@ -157,7 +159,7 @@ pub(crate) fn shard_line(settings: &Settings) -> Option<String> {
         let [first, last, all] = [range.start + 1, range.end, limit].map(format_number);
         format!(", with the cases {first} to {last} of {all}")
     });
-    Some(format!("shard     {shard}{cases}"))
+    Some(format!("{shard}{cases}"))
 }
 
 impl CheckReport {

@@ -18,7 +18,7 @@ use schism_core::schedule::Schedule;
 use schism_history::error::Error;
 use schism_history::verdict::{Failure, Violation};
 use schism_recording::trace::Trace;
-use schism_report::explain::format_count;
+use schism_report::explain::{ReportTopic, format_count};
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::failures::{DistinctFailure, FailureStatus};
 use std::collections::BTreeMap;
@@ -150,7 +150,8 @@ pub(crate) fn hunt_past_failures(
             if !matches!(finding, Finding::Failure(_)) {
                 let mut statistics = hunt.statistics(true);
                 if let Err(error) = save_cases(engine, &hunt, &mut statistics.failures) {
-                    reports[0].add_line(Some(format!("not saved  the failing cases: {error}")));
+                    reports[0]
+                        .add_entry(ReportTopic::NotSaved, format!("the failing cases: {error}"));
                 }
                 close_account(&engine.subject, &mut tally, &statistics.failures);
                 return Ok((tally, statistics));
@@ -174,7 +175,9 @@ pub(crate) fn hunt_past_failures(
             first.record.statistics = statistics;
         }
         // An error must not hide the failures before it.
-        Err(error) => first.add_line(Some(format!("search    ended with an error: {error}"))),
+        Err(error) => {
+            first.add_entry(ReportTopic::Other("search"), format!("ended with an error: {error}"))
+        }
     }
     Ok(first)
 }

@@ -31,7 +31,7 @@ use schism_properties::judge::expectations::expectation_results;
 use schism_properties::measurements::{Measurements, measure_with_profile};
 use schism_recording::observation::observe;
 use schism_recording::trace::{End, Trace};
-use schism_report::explain;
+use schism_report::explain::{self, Report, ReportTopic};
 use schism_report::html_report::{Article, add_scenario_data};
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::counterexample::{Cost, Counterexample};
@@ -143,7 +143,7 @@ fn play_scenario(
     // No two runs in real time are equal.
     if !is_live {
         result.digest = trace.digest.to_string();
-        result.checked.add_line(Some(format!("trace     {}", result.digest)));
+        result.checked.add_entry(ReportTopic::Trace, result.digest.clone());
     }
     (result, trace, replayed)
 }
@@ -176,16 +176,18 @@ fn explain_scenario_failure(
     };
     let mut checked = CheckReport::new(name);
     report_failure(engine, &mut checked, &found, file);
-    let (_, explanation) = checked.report.split_once("\n\n").unwrap_or_default();
-    checked.report = explanation.to_owned();
+    let mut report = Report::default();
     if found.cost.shrink_runs > 0 {
         let steps = format!("{} of its {}", found.schedule.steps.len(), schedule.steps.len());
         let note = format!("Shrunk to {steps} steps, the scenario fails like this:");
-        checked.report = format!("  {note}\n\n{}", checked.report);
+        report = Report::new(&format!("  {note}"));
+        report.add_blank_line();
         checked.article.iter_mut().for_each(|page| page.paragraphs.insert(0, note.clone()));
     }
-    checked.add_line(hint.map(|reason| format!("shrunk    no, {reason}")));
-    checked.add_line(saver.error.as_ref().map(|error| format!("not saved  {error}")));
+    report.append(&checked.record.entries.without_headline());
+    checked.set_report(report);
+    checked.add_entry(ReportTopic::Shrunk, hint.map(|reason| format!("no, {reason}")));
+    checked.add_entry(ReportTopic::NotSaved, saver.error.as_ref().map(ToString::to_string));
     checked
 }
 
@@ -263,8 +265,9 @@ pub(crate) fn judge_recorded_scenario(
 ) -> ScenarioResult {
     let failure = match &verdict {
         RunVerdict::Broken(violation) => {
-            let report = live_failure_report(violation);
-            Some(CheckReport { report, ..CheckReport::new(name) })
+            let mut checked = CheckReport::new(name);
+            checked.set_report(live_failure_report(violation));
+            Some(checked)
         }
         _ => None,
     };
@@ -276,7 +279,7 @@ pub(crate) fn judge_recorded_scenario(
     } else {
         format!("{judged}; as in the simulation")
     };
-    result.checked.add_section(&explain::labelled("judged", &judged, 6).join("\n"));
+    result.checked.add_entries(|it| it.add_labelled(ReportTopic::Other("judged"), &judged, 6));
     result
 }
 
@@ -323,22 +326,26 @@ fn scenario_result(
     };
     checked.set_verdict(&verdict);
     let kind = if is_live { "real" } else { "virtual" };
-    let mut figures = explain::scenario_measurements_report(&measures, kind);
-    if let Some(experiment) = &experiment {
-        let lines = explain::labelled("service", &experiment.to_string(), 3);
-        figures = explain::join_lines(&lines) + &figures;
-    }
-    let expectations = explain::expectations_report(&answers, &idle_expectations, &idle_steps);
     let score = score(&answers, &idle_expectations);
-    checked.report = format!("{}\n\n{expectations}\n{figures}", headline(name, &verdict, &score));
+    let mut report = headline(name, &verdict, &score);
+    report.add_blank_line();
+    report.append(&explain::expectation_entries(&answers, &idle_expectations, &idle_steps));
+    report.add_blank_line();
+    if let Some(experiment) = &experiment {
+        report.add_labelled(ReportTopic::Other("service"), &experiment.to_string(), 3);
+    }
+    let figures = explain::scenario_measurements_report(&measures, kind);
+    report.add_text(ReportTopic::MetExpectations, &figures);
     if let Some(failure) = failure {
-        checked.report.push_str(&format!("\n{}", failure.report));
+        report.add_blank_line();
+        report.append(&failure.record.entries);
         checked.counterexample = failure.counterexample;
         checked.article = failure.article;
         checked.record = failure.record;
     } else {
         checked.record.files = files_of_given_schedule(subject, settings, schedule, trace);
     }
+    checked.set_report(report);
     if settings.has_page() || is_live {
         let article = checked.article.get_or_insert_with(|| {
             let headline = match &verdict {
@@ -352,11 +359,11 @@ fn scenario_result(
     }
     match verdict {
         RunVerdict::Unknown(reason) => {
-            checked.add_section(&explain::labelled("unknown", &reason, 6).join("\n"));
+            checked.add_entries(|it| it.add_labelled(ReportTopic::Other("unknown"), &reason, 6));
             checked.article.iter_mut().for_each(|page| page.paragraphs.push(reason.clone()));
         }
         RunVerdict::Held => {
-            checked.add_line(Some(format!("evidence  {}", checked.tally.evidence)));
+            checked.add_entry(ReportTopic::Evidence, checked.tally.evidence.to_string());
             checked.add_warnings();
         }
         RunVerdict::Broken(_) => {}
@@ -382,16 +389,17 @@ fn prepare_until_stopped(
 }
 
 /// The report of a failure in a live run, which cannot be replayed.
-fn live_failure_report(violation: &Violation) -> String {
+fn live_failure_report(violation: &Violation) -> Report {
     let Violation { failure, headline, explanation, rule, at, .. } = violation;
     let sections = [
-        ("broke", format!("{failure}, at {at}: {headline}")),
-        ("why", explanation.clone()),
-        ("rule", rule.clone()),
-        ("evidence", "seen in 1 of 1 runs: a live run cannot be replayed".to_owned()),
+        (ReportTopic::Other("broke"), format!("{failure}, at {at}: {headline}")),
+        (ReportTopic::Other("why"), explanation.clone()),
+        (ReportTopic::Rule, rule.clone()),
+        (ReportTopic::Evidence, "seen in 1 of 1 runs: a live run cannot be replayed".to_owned()),
     ];
-    let lines = sections.iter().flat_map(|(label, text)| explain::labelled(label, text, 6));
-    lines.map(|line| format!("{line}\n")).collect()
+    let mut report = Report::default();
+    sections.iter().for_each(|(topic, text)| report.add_labelled(*topic, text, 6));
+    report
 }
 
 /// The expectations of a schedule, in words, and whether each holds under any fault.
@@ -431,12 +439,13 @@ fn score(answers: &[ExpectationResult], idle_expectations: &[String]) -> String 
 }
 
 /// The first lines of a report. Those of a failure begin with its cause.
-fn headline(name: &str, verdict: &RunVerdict, score: &str) -> String {
-    match verdict {
+fn headline(name: &str, verdict: &RunVerdict, score: &str) -> Report {
+    let text = match verdict {
         RunVerdict::Held => format!("{name}: passed, {score}"),
         RunVerdict::Unknown(_) => format!("{name}: UNKNOWN, {score}"),
         RunVerdict::Broken(violation) => {
             format!("{}\n\n  {score}", explain::failure_headline(name, violation).join("\n"))
         }
-    }
+    };
+    Report::new(&text)
 }

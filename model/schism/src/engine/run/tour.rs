@@ -33,9 +33,5 @@ pub fn bug_heading(description: &str) -> String {
 /// and the log messages help only with one's own bugs.
 #[must_use]
 pub fn bug_text(checked: &CheckReport) -> String {
-    const STEPS: &str = "\n\n  steps ";
-    let report = checked.report.split("\n  evidence ").next().unwrap_or_default();
-    let Some((before, steps)) = report.split_once(STEPS) else { return report.to_owned() };
-    let (story, _) = before.rsplit_once("\n\n").unwrap_or((before, ""));
-    format!("{story}{STEPS}{steps}")
+    checked.entries().story().text()
 }

@@ -23,7 +23,7 @@ use schism_core::campaign::CancelScope;
 use schism_core::schedule::Schedule;
 use schism_history::error::Error;
 use schism_history::verdict::Failure;
-use schism_report::explain::limits_of_run;
+use schism_report::explain::{Note, Report, ReportTopic, limits_of_run};
 use schism_search::any_node::AnyOp;
 use schism_search::counterexample::Cost;
 use schism_search::neighbours::neighbour;
@@ -112,15 +112,21 @@ impl NeighbourStats {
     }
 }
 
-/// The things that limit what the replay shows, each with its label.
-pub(crate) type Cautions = Vec<(&'static str, String)>;
+/// The parts of a [`Confirmation`] from which a command builds its report.
+#[derive(Clone, Default, Debug)]
+pub struct ConfirmationEntries {
+    /// The entries of [`Confirmation::report`].
+    pub failure: Report,
+    /// The things that limit what the replay shows.
+    pub cautions: Vec<Note>,
+}
 
 pub(crate) fn confirm(
     mut engine: Engine,
     saved: &SavedFailure,
     path: Option<&Path>,
     progress: &mut dyn FnMut(u64),
-) -> Result<(Confirmation, Cautions), Error> {
+) -> Result<(Confirmation, ConfirmationEntries), Error> {
     engine = engine.looking_for(saved);
     engine.settings.seed = Some(engine.settings.base_seed());
     engine.subject.prepare()?;
@@ -177,20 +183,21 @@ pub(crate) fn confirm(
         report: String::new(),
     };
     let cautions = limits_of_run(replay.tally.account());
+    let mut entries = ConfirmationEntries { cautions, failure: Report::default() };
     if replay.verdict == CheckVerdict::Fail {
-        confirmed.report = replay.report;
+        (entries.failure, confirmed.report) = (replay.entries(), replay.report);
     } else if let Some((from, number, origin)) = failing {
         engine.subject.options.shares_events = true;
         engine.is_quick = engine.settings.command.is_some() && engine.policy().has_costly_programs;
         engine.subject.print_phase(&engine.settings, "similar", "some fail; shrinking the first");
         let shrunk = shrink_neighbour(&engine, from, number, &origin)?;
-        confirmed.report = shrunk.report;
+        (entries.failure, confirmed.report) = (shrunk.entries(), shrunk.report);
         confirmed.counterexample = shrunk.counterexample;
     }
     if confirmed.stopped && confirmed.verdict == CheckVerdict::Pass {
         confirmed.verdict = CheckVerdict::Unknown;
     }
-    Ok((confirmed, cautions))
+    Ok((confirmed, entries))
 }
 
 /// Runs the variations that `replay` and `check` try. If one fails, it is added to the statistics and returned.
@@ -243,7 +250,7 @@ fn shrink_neighbour(
     save_counterexample(engine, &mut saver, &found, origin);
     let mut checked = CheckReport::new(&engine.subject.name);
     report_failure(engine, &mut checked, &found, saver.path());
-    checked.add_line(saver.error.map(|error| format!("not saved  {error}")));
+    checked.add_entry(ReportTopic::NotSaved, saver.error.as_ref().map(ToString::to_string));
     Ok(checked)
 }
 

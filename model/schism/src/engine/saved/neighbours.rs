@@ -12,7 +12,7 @@ use crate::engine::evidence::fix_evidence::missing_check;
 use crate::engine::execute::Engine;
 use crate::engine::execute::time_limits::{Reruns, run_cases};
 use crate::engine::explain::report::{CheckReport, ReplayResult};
-use crate::engine::explain::{OWN_CLAIM, node_arguments, target_option, test_filter};
+use crate::engine::explain::{OWN_CLAIM, replay_of_file, test_filter};
 use crate::engine::hunt::not_reproduced;
 use crate::engine::settings::Settings;
 use crate::engine::subject::cache::CacheEntry;
@@ -21,14 +21,13 @@ use crate::engine::subject::{RunVerdict, Subject};
 use schism_core::availability::AVAILABLE;
 use schism_core::campaign::Effort;
 use schism_core::fault::Fault;
-use schism_core::quote;
 use schism_core::schedule::{Action, Schedule, Step};
 use schism_history::error::Error;
 use schism_history::seed::Seed;
 use schism_history::sorting::sort_by_key;
 use schism_history::verdict::Failure;
 use schism_recording::trace::{Digest, Trace};
-use schism_report::explain::{format_count, format_number, labelled};
+use schism_report::explain::{ReportTopic, format_count, format_number};
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::neighbours::{NEIGHBOUR_SEED, Variation, neighbour};
 use schism_search::saved_failure::{NeighbourResult, SavedFailure, list_files, read_regular};
@@ -443,8 +442,9 @@ pub(super) fn cache_entry(
 ) -> CacheEntry {
     let name = format!("{kind}-{:016x}", Seed(0).fork_by_hash(&saved.text).0);
     // The command has the values of limits, which the names of their properties lack.
-    let limits = settings.command.as_deref().and_then(|it| it.split_once(" --within "));
-    let key = (subject.property_names(), limits.map(|(_, limits)| limits));
+    let limits =
+        settings.replay_command().and_then(|it| Some(it.arguments_after("--within")?.join(" ")));
+    let key = (subject.property_names(), limits);
     let mut settings = settings.clone();
     settings.has_cache = true;
     CacheEntry::new(subject, &settings, &name, key)
@@ -475,22 +475,19 @@ pub(crate) fn report_neighbour(
         Variation::SmallCase(_) => "is a small case with their kinds of fault".to_owned(),
     };
     let text = format!("the saved steps pass now, but {finding}: this run {run}");
-    checked.add_section(&labelled("similar", &text, usize::MAX).join("\n"));
-    checked.add_line(path.map(|path| format!("file      {}", path.display())));
-    checked.add_line(path.map(|path| {
-        format!("update    {}", update_command(&engine.subject, &engine.settings, path))
-    }));
+    checked.add_entries(|it| it.add_labelled(ReportTopic::Other("similar"), &text, usize::MAX));
+    checked.add_entry(ReportTopic::File, path.map(|path| path.display().to_string()));
+    let update = path.and_then(|path| update_command(&engine.subject, &engine.settings, path));
+    checked.add_entry(ReportTopic::Other("update"), update);
     Some((checked, trace))
 }
 
 /// The command that replaces a file by its failing neighbour.
-fn update_command(subject: &Subject<AnyNode>, settings: &Settings, path: &Path) -> String {
-    let Some(replay) = &settings.command else {
-        return format!("SCHISM=refresh cargo test {}", test_filter(subject));
-    };
-    let shrink = replay.replacen(" replay", " shrink --refresh", 1)
-        + &target_option(subject, settings, path);
-    format!("{shrink} {}{}", quote::shell(&path.display().to_string()), node_arguments(settings))
+fn update_command(subject: &Subject<AnyNode>, settings: &Settings, path: &Path) -> Option<String> {
+    match replay_of_file(subject, settings, path, &[]) {
+        Some(replay) => Some(replay.for_subcommand("shrink", &["--refresh"])?.to_string()),
+        None => Some(format!("SCHISM=refresh cargo test {}", test_filter(subject))),
+    }
 }
 
 /// The numbers of steps and of effective steps of a pass. Other outcomes are not remembered.

@@ -26,7 +26,7 @@ use schism_history::error::Error;
 use schism_history::verdict::{Failure, Violation};
 use schism_recording::behaviour::{Scope, Topic};
 use schism_recording::trace::{Digest, HAS_STOPPED_AT_ERROR, Trace};
-use schism_report::explain;
+use schism_report::explain::{self, ReportTopic};
 use schism_report::html_report::chart_article;
 use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
 use schism_search::counterexample::{Confidence, Cost, Counterexample};
@@ -193,11 +193,11 @@ pub(crate) fn report_saved_failure(
         of_neighbour.unwrap_or_else(|| replay_parsed(&engine, &saved, &schedule, path, &place));
     if checked.verdict != CheckVerdict::Fail {
         checked.set_failure(&file.failure);
-        checked.report = format!(
+        checked.set_text(format!(
             "{}: FAILED, {}\n\n  {place}\n  failed once and then passed: the nodes are \
              nondeterministic",
             checked.name, file.failure
-        );
+        ));
     }
     Ok(checked)
 }
@@ -235,8 +235,9 @@ pub(crate) fn replay_parsed(
     if let Some(version) = trace.remarks.failing_version {
         let older = on_version(schedule, version);
         let (mut checked, trace) = replay_parsed(engine, saved, &older, path, place);
-        let caution = explain::labelled("caution", &describe_version(&older), usize::MAX);
-        checked.add_section(&caution.join("\n"));
+        let caution = describe_version(&older);
+        checked
+            .add_entries(|it| it.add_labelled(ReportTopic::Other("caution"), &caution, usize::MAX));
         return (checked, trace);
     }
     let is_written_pass = saved.failure.is_none() && matches!(result, ReplayResult::Passes { .. });
@@ -269,17 +270,25 @@ pub(crate) fn replay_parsed(
             report_failure(&replaying, &mut checked, &found, path);
             let is_other = matches!(result, ReplayResult::OtherFailure(_));
             let old = saved.failure.as_ref().filter(|_| is_other);
-            checked.add_line(
-                old.map(|old| format!("before    when it was saved it failed differently: {old}")),
+            checked.add_entry(
+                ReportTopic::Other("before"),
+                old.map(|old| format!("when it was saved it failed differently: {old}")),
             );
         }
         ReplayResult::Passes { saved_effective_steps, .. } => {
             let stale = saved_effective_steps.filter(|_| result.is_stale());
             let run = (schedule, &trace);
-            report_passing_replay(subject, &engine.settings, &mut checked, run, stale, place);
+            report_passing_replay(
+                subject,
+                &engine.settings,
+                &mut checked,
+                run,
+                stale,
+                (saved, place),
+            );
         }
         ReplayResult::Unknown(reason) => {
-            checked.report = format!("{}: unknown, {reason}", checked.name);
+            checked.set_text(format!("{}: unknown, {reason}", checked.name));
         }
         ReplayResult::Unreadable(_) => unreachable!("the schedule was parsed"),
     }
@@ -299,30 +308,30 @@ fn report_passing_replay(
     checked: &mut CheckReport,
     (schedule, trace): (&Schedule<AnyOp>, &Trace<AnyNode>),
     stale: Option<usize>,
-    place: &str,
+    (saved, place): (&SavedFailure, &str),
 ) {
     checked.verdict = if stale.is_some() { CheckVerdict::Unknown } else { CheckVerdict::Pass };
     checked.nodes = schedule.nodes;
     let effective_steps = count_effective_steps(trace);
+    let passes = explain::passes(saved);
     let stale = stale
         .map(|saved| format!("; when it was saved {saved} did, so it is stale and proves little"));
-    checked.report = format!(
-        "{}: {place} passes now; {effective_steps} of its {} steps took effect{}",
+    checked.set_text(format!(
+        "{}: {place} {passes}; {effective_steps} of its {} steps took effect{}",
         checked.name,
         schedule.steps.len(),
         stale.unwrap_or_default()
-    );
-    for line in explain::ineffective_steps(schedule, &trace.steps) {
-        checked.add_section(&line);
-    }
-    checked.add_line(Some(format!("evidence  {}", checked.tally.evidence)));
+    ));
+    let ineffective = explain::ineffective_steps(schedule, &trace.steps);
+    checked.add_entries(|report| report.add(ReportTopic::NoEffect, ineffective));
+    checked.add_entry(ReportTopic::Evidence, checked.tally.evidence.to_string());
     checked.add_warnings();
     checked.tally.cases_with_lost_commits = AnySpec::loses_commits(&trace.history).into();
     checked.add_line(checked.tally.lost_commits_hint());
     if settings.has_page() {
         let recording = Recording { fault_timeline: true, ..subject.fast_recording() };
         let trace = with_recording(subject, schedule, trace.clone(), recording);
-        let headline = "this schedule passes now".to_owned();
+        let headline = format!("this schedule {passes}");
         let article = chart_article(&checked.name, headline, (schedule, &trace), &[]);
         checked.article = Some(Box::new(article));
     }

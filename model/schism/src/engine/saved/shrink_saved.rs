@@ -17,6 +17,7 @@ use schism_core::schedule::{Action, Schedule, Step};
 use schism_history::error::Error;
 use schism_history::seed::Seed;
 use schism_history::verdict::Failure;
+use schism_report::explain::{Report, passes};
 use schism_search::any_node::AnyOp;
 use schism_search::counterexample::Cost;
 use schism_search::neighbours::{NEIGHBOUR_SEED, Variation, neighbour};
@@ -70,12 +71,13 @@ pub struct SavedShrinkResult {
     pub report: String,
 }
 
+/// Also returns the entries of the report.
 pub(crate) fn shrink_saved(
     mut engine: Engine,
     saved: &SavedFailure,
     refresh: bool,
     progress: &mut dyn FnMut(u64),
-) -> Result<Option<SavedShrinkResult>, Error> {
+) -> Result<Option<(SavedShrinkResult, Report)>, Error> {
     engine = engine.looking_for(saved);
     // By default, these are the neighbours that a replay tries.
     engine.settings.seed.get_or_insert(NEIGHBOUR_SEED);
@@ -106,7 +108,7 @@ pub(crate) fn shrink_saved(
             (from.ok_or_else(|| not_reproduced("neighbour", number - 1))?, Some(number))
         }
     };
-    let mut smaller = shrink_schedule(&engine, &start, from, seed)?;
+    let (mut smaller, entries) = shrink_schedule(&engine, &start, from, seed)?;
     smaller.neighbour = number;
     if let Some(number) = smaller.neighbour {
         let old = if saved.origin.is_empty() { "a file" } else { &saved.origin };
@@ -118,7 +120,7 @@ pub(crate) fn shrink_saved(
         smaller.saved.text.insert_str(0, &format!("# {KNOWN} {reason}\n"));
     }
     smaller.saved.keep_owner(saved);
-    Ok(Some(smaller))
+    Ok(Some((smaller, entries)))
 }
 
 /// Replaces each saved failure of a test that passes by its neighbour that fails, after shrinking that. Returns a
@@ -133,7 +135,7 @@ pub(crate) fn refresh_saved(engine: Engine) -> Result<Vec<String>, Error> {
         let mut engine = engine.for_saved(&saved).for_next_failure();
         engine.settings.effort = Effort { cases, time: None, ..engine.settings.effort };
         let new = shrink_saved(engine, &saved, true, &mut |_| {})?;
-        new.ok_or_else(|| not_reproduced("neighbour", cases - 1))?.saved.write(&path, None)?;
+        new.ok_or_else(|| not_reproduced("neighbour", cases - 1))?.0.saved.write(&path, None)?;
         lines.push(format!("refreshed {}", path.display()));
     }
     Ok(lines)
@@ -144,13 +146,14 @@ fn shrink_schedule(
     start: &Schedule<AnyOp>,
     from: Schedule<AnyOp>,
     seed: Seed,
-) -> Result<SavedShrinkResult, Error> {
+) -> Result<(SavedShrinkResult, Report), Error> {
     let counterexample = shrink_failure(engine, from, &Cost::default(), &mut |_, _| {});
     let counterexample =
         counterexample.ok_or_else(|| not_reproduced("a schedule, of seed", seed.0))?;
     let mut checked = CheckReport::new(&engine.subject.name);
     report_failure(engine, &mut checked, &counterexample, None);
-    Ok(SavedShrinkResult {
+    let entries = checked.entries();
+    let result = SavedShrinkResult {
         before: ScheduleSize::of(start),
         after: ScheduleSize::of(&counterexample.schedule),
         failure: counterexample.violation.failure.clone(),
@@ -169,7 +172,8 @@ fn shrink_schedule(
         )
         .with_neighbour_rate(&counterexample.confidence),
         report: checked.report,
-    })
+    };
+    Ok((result, entries))
 }
 
 /// Describes the replay of a schedule that does not fail.
@@ -178,7 +182,7 @@ fn describe_replay(engine: &Engine, saved: &SavedFailure) -> String {
     let stale = if result.is_stale() { ", and is stale" } else { "" };
     match result {
         ReplayResult::Unknown(reason) => format!("has no verdict: {reason}"),
-        _ => format!("passes now{stale}"),
+        _ => format!("{}{stale}", passes(saved)),
     }
 }
 
