@@ -68,6 +68,22 @@ fn a_stall_is_named_by_its_symptoms_and_still_fails_if_they_change() {
 }
 
 #[test]
+fn an_unhealthy_node_is_named_by_the_error_of_its_check() {
+    let keys = "nodes = 1\nstart = '{here}/node'\nready = 'true'\nhealth = '{here}/health'
+                settle = '1s'\ntests = 'tests'";
+    let scripts = [
+        ("node", "[ -e pid ] || : >/dev/shm/up; echo 1 >pid; sync; sleep 9999"),
+        ("health", "[ -e /dev/shm/up ] || { echo stale lock >&2; exit 1; }"),
+        ("tests/eventually_works", "true"),
+    ];
+    let schedule = "nodes 1 quiet survives power-loss; @100ms power-loss n1";
+    let report = Target::new(keys, &scripts).replay(schedule, 1, "does not become healthy [error ");
+    assert!(report.contains("stale lock`]"), "{report}");
+    let error = report.split("  error     ").nth(1).expect("it has the entry");
+    assert!(!error.starts_with("`/schism/"), "the path is not that of the host: {report}");
+}
+
+#[test]
 fn a_withdrawn_claim_ends_only_the_failures_that_were_saved_with_it() {
     let target = stuck("available = 'no'", "waiting", "busy");
     let saved = "# fails  available: a test does not succeed at the healthy nodes";
