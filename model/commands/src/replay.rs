@@ -118,12 +118,11 @@ fn replay_input<'a>(
         console.print("")?;
     }
     let report = report(entry, saved, &output, &args.limits);
-    let text = report.text();
     // The expectations and measurements of a run that passed are its result.
     let has_tables = output.run.is_scenario || output.run.measures.is_some();
     match output.checked.verdict {
-        CheckVerdict::Pass if has_tables => console.print(&text)?,
-        _ if args.explain => console.print(&text)?,
+        CheckVerdict::Pass if has_tables => console.print(&report.text())?,
+        _ if args.explain => console.print(&report.text())?,
         _ => console.print(&console.abridge(&report, output.checked.verdict))?,
     }
     if let (Some(file), Some(format)) = (&args.history, format) {
@@ -145,7 +144,7 @@ fn replay_input<'a>(
     let result = to_json(name, entry, saved, Ok(&output), (budget, against));
     json.write(&result, console);
     html.write(&entry.name, [output.checked.article()], console);
-    store.write_report(output.checked.clone(), (exit, text), &result, console)?;
+    store.write_report(output.checked.clone(), (exit, report.text()), &result, console)?;
     HandOver { cli, args, program, entry, saved, output: &output, report: &report }
         .write(console)?;
     Ok((exit, output.replayed.clone()))

@@ -146,7 +146,7 @@ impl Report {
         match self.entries.last_mut() {
             _ if entry.lines.is_empty() && entry.rows.is_empty() => {}
             Some(last) if entry.topic == ReportTopic::Continuation => {
-                last.lines.extend(entry.lines)
+                last.lines.extend(entry.lines);
             }
             _ => self.entries.push(entry),
         }

@@ -182,7 +182,7 @@ fn add_causes<N: Node>(
     report.add(ReportTopic::Gauges, gauge_lines(context));
     match programs {
         Some(programs) => {
-            report.add_labelled(ReportTopic::Other("observed"), &programs.caveats.join(" "), 4)
+            report.add_labelled(ReportTopic::Other("observed"), &programs.caveats.join(" "), 4);
         }
         None => report.add(ReportTopic::YourLog, log_lines(context)),
     }

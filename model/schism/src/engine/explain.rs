@@ -115,6 +115,11 @@ pub(crate) fn report_failure(
     let debug = debug_command::debug_command(&next, replay.as_ref(), &trace, violation);
     checked.add_entry(ReportTopic::Debug, debug);
     checked.add_line(engine.subject.debug_if_asked(schedule, Some(violation.at)).err());
+    save_outputs(engine, checked, &trace);
+}
+
+/// Saves the output of the nodes and the files of the runner, and adds their paths to the report.
+fn save_outputs(engine: &Engine, checked: &mut CheckReport, trace: &Trace<AnyNode>) {
     if !trace.remarks.logs.is_empty() {
         let saved = save_logs(&work_folder(&engine.subject), &explain::node_logs(&trace.remarks));
         let text = match saved {
@@ -123,7 +128,7 @@ pub(crate) fn report_failure(
         };
         checked.add_entry(ReportTopic::Output, text);
     }
-    for (key, path) in engine.runner().save_record(&trace) {
+    for (key, path) in engine.runner().save_record(trace) {
         checked.add_entry(ReportTopic::of_key(key), path.display().to_string());
     }
 }

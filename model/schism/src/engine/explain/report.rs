@@ -207,6 +207,11 @@ impl CheckReport {
         }
     }
 
+    /// Adds a wrapped text behind the label of its topic.
+    pub(crate) fn add_paragraph(&mut self, topic: ReportTopic, text: &str) {
+        self.add_entries(|report| report.add_labelled(topic, text, usize::MAX));
+    }
+
     /// Adds the parts of the account that limit what the pass of one run shows.
     pub(crate) fn add_warnings(&mut self) {
         let notes = explain::limits_of_run(self.tally.account());

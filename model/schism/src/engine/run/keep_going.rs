@@ -176,7 +176,7 @@ pub(crate) fn hunt_past_failures(
         }
         // An error must not hide the failures before it.
         Err(error) => {
-            first.add_entry(ReportTopic::Other("search"), format!("ended with an error: {error}"))
+            first.add_entry(ReportTopic::Other("search"), format!("ended with an error: {error}"));
         }
     }
     Ok(first)

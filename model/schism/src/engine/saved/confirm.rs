@@ -121,6 +121,13 @@ pub struct ConfirmationEntries {
     pub cautions: Vec<Note>,
 }
 
+impl ConfirmationEntries {
+    fn of_replay(replay: &CheckReport) -> ConfirmationEntries {
+        let cautions = limits_of_run(replay.tally.account());
+        ConfirmationEntries { cautions, failure: Report::default() }
+    }
+}
+
 pub(crate) fn confirm(
     mut engine: Engine,
     saved: &SavedFailure,
@@ -182,8 +189,7 @@ pub(crate) fn confirm(
         counterexample: None,
         report: String::new(),
     };
-    let cautions = limits_of_run(replay.tally.account());
-    let mut entries = ConfirmationEntries { cautions, failure: Report::default() };
+    let mut entries = ConfirmationEntries::of_replay(&replay);
     if replay.verdict == CheckVerdict::Fail {
         (entries.failure, confirmed.report) = (replay.entries(), replay.report);
     } else if let Some((from, number, origin)) = failing {

@@ -475,7 +475,7 @@ pub(crate) fn report_neighbour(
         Variation::SmallCase(_) => "is a small case with their kinds of fault".to_owned(),
     };
     let text = format!("the saved steps pass now, but {finding}: this run {run}");
-    checked.add_entries(|it| it.add_labelled(ReportTopic::Other("similar"), &text, usize::MAX));
+    checked.add_paragraph(ReportTopic::Other("similar"), &text);
     checked.add_entry(ReportTopic::File, path.map(|path| path.display().to_string()));
     let update = path.and_then(|path| update_command(&engine.subject, &engine.settings, path));
     checked.add_entry(ReportTopic::Other("update"), update);

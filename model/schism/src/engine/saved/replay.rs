@@ -235,9 +235,7 @@ pub(crate) fn replay_parsed(
     if let Some(version) = trace.remarks.failing_version {
         let older = on_version(schedule, version);
         let (mut checked, trace) = replay_parsed(engine, saved, &older, path, place);
-        let caution = describe_version(&older);
-        checked
-            .add_entries(|it| it.add_labelled(ReportTopic::Other("caution"), &caution, usize::MAX));
+        checked.add_paragraph(ReportTopic::Other("caution"), &describe_version(&older));
         return (checked, trace);
     }
     let is_written_pass = saved.failure.is_none() && matches!(result, ReplayResult::Passes { .. });
@@ -268,24 +266,12 @@ pub(crate) fn replay_parsed(
             let mut found = given_counterexample(&replaying, schedule, violation, trace.digest);
             test_split_writes(&replaying, &mut found, &trace);
             report_failure(&replaying, &mut checked, &found, path);
-            let is_other = matches!(result, ReplayResult::OtherFailure(_));
-            let old = saved.failure.as_ref().filter(|_| is_other);
-            checked.add_entry(
-                ReportTopic::Other("before"),
-                old.map(|old| format!("when it was saved it failed differently: {old}")),
-            );
+            checked.add_entry(ReportTopic::Other("before"), describe_old_failure(saved, &result));
         }
         ReplayResult::Passes { saved_effective_steps, .. } => {
             let stale = saved_effective_steps.filter(|_| result.is_stale());
-            let run = (schedule, &trace);
-            report_passing_replay(
-                subject,
-                &engine.settings,
-                &mut checked,
-                run,
-                stale,
-                (saved, place),
-            );
+            let (run, file) = ((schedule, &trace), (saved, place));
+            report_passing_replay(subject, &engine.settings, &mut checked, run, stale, file);
         }
         ReplayResult::Unknown(reason) => {
             checked.set_text(format!("{}: unknown, {reason}", checked.name));
@@ -299,6 +285,12 @@ pub(crate) fn replay_parsed(
     checked.add_neighbour_notes();
     checked.replayed.push((file, result));
     (checked, trace)
+}
+
+/// Names the saved failure, if the schedule now fails in another way.
+fn describe_old_failure(saved: &SavedFailure, result: &ReplayResult) -> Option<String> {
+    let old = saved.failure.as_ref().filter(|_| matches!(result, ReplayResult::OtherFailure(_)))?;
+    Some(format!("when it was saved it failed differently: {old}"))
 }
 
 /// `stale` is the number of steps that took effect when the schedule was saved, if fewer do now.
