@@ -10,6 +10,7 @@
 
 mod base_runs;
 mod cluster;
+mod injection_name;
 mod injections;
 mod lengths;
 mod script;
@@ -22,6 +23,7 @@ use crate::generate::whole_system::{SystemParts, step_at_start};
 use crate::generate::{CaseSource, CaseStyle, Shape};
 use base_runs::{BaseRuns, Point, make_base_runs, points_of};
 use cluster::{Cluster, node_of};
+use injection_name::Name;
 use injections::{Injection, Table};
 use lengths::{Lengths, Span};
 use schism_core::availability::Availability;
@@ -273,11 +275,11 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
             self.cluster.writers.len() > 2 && self.cluster.focus.main_role.is_none();
         first.victim == second.victim
             && match first.name {
-                "slow disk" => second.name == "isolation",
-                "slow disks" => second.name == "all nodes go down" && second.tier == 0,
-                "isolation" => is_main && ["long crash", "pause"].contains(&second.name),
-                "quiet isolation at a message" => {
-                    is_main && is_leaderless && second.name == "isolation"
+                Name::SlowDisk => second.name == Name::Isolation,
+                Name::SlowDisks => second.name == Name::AllNodesGoDown && second.tier == 0,
+                Name::Isolation => is_main && [Name::LongCrash, Name::Pause].contains(&second.name),
+                Name::QuietIsolationAtMessage => {
+                    is_main && is_leaderless && second.name == Name::Isolation
                 }
                 _ => false,
             }
@@ -583,7 +585,7 @@ fn second_faults_at<Op>(cluster: &Cluster<Op>, node: &Target) -> Vec<Injection> 
 
 /// Sorts by tiers. Within a tier, the faults take turns, so that a short search has each of them.
 fn sort_in_turns<T>(items: Vec<T>, injection: fn(&T) -> &Injection) -> Vec<T> {
-    let mut turns: BTreeMap<(u8, &str, bool), usize> = BTreeMap::new();
+    let mut turns: BTreeMap<(u8, Name, bool), usize> = BTreeMap::new();
     let mut keyed = Vec::new();
     for item in items {
         let Injection { tier, name, is_in_upkeep, .. } = *injection(&item);

@@ -4,6 +4,7 @@
 
 use super::base_runs::Point;
 use super::cluster::{Cluster, node_of};
+use super::injection_name::Name;
 use super::lengths::Span::{self, Brief, Late, Long, Longest};
 use crate::generate::episodes::end_of;
 use crate::generate::simple_faults::{BLACKOUTS, allows_down, outage};
@@ -42,7 +43,7 @@ const LINKS_MAX: usize = 8;
 #[derive(Clone)]
 pub(super) struct Injection {
     /// Equal for the same fault at other points of this type.
-    pub name: &'static str,
+    pub name: Name,
     pub tier: u8,
     pub base: usize,
     pub when: When,
@@ -85,7 +86,7 @@ impl Injection {
             Some(Pauses) => self.victim == Target::Node(caller),
             _ => self.span == Late,
         };
-        let name = "overtaken write";
+        let name = Name::OvertakenWrite;
         delays.then(|| Injection { name, span: Late, is_overtaken: true, ..self.clone() })
     }
 
@@ -178,7 +179,7 @@ impl<'a, Op> Table<'a, Op> {
             table.add_damage();
         }
         for action in actions_at(cluster, node) {
-            table.add("action", 0, Long, action);
+            table.add(Name::Action, 0, Long, action);
         }
         table.entries
     }
@@ -197,13 +198,13 @@ impl<'a, Op> Table<'a, Op> {
             let all: Vec<Fault> = cluster.members().map(|id| outage(kind, id.into())).collect();
             let hits_all = has_room && all.iter().all(|fault| cluster.allows(fault));
             if hits_all {
-                table.add_together("all nodes go down", tier, Brief, all);
+                table.add_together(Name::AllNodesGoDown, tier, Brief, all);
             }
-            table.add_outage("outage after a write", tier + u8::from(hits_all), Brief, kind);
-            table.add_outage("long outage after a write", tier + 1, Long, kind);
+            table.add_outage(Name::OutageAfterWrite, tier + u8::from(hits_all), Brief, kind);
+            table.add_outage(Name::LongOutageAfterWrite, tier + 1, Long, kind);
         }
-        table.add_outage("stop after a write", 1, Brief, Stops);
-        table.add_outage("isolation after a write", 1, Long, Partitions);
+        table.add_outage(Name::StopAfterWrite, 1, Brief, Stops);
+        table.add_outage(Name::IsolationAfterWrite, 1, Long, Partitions);
         table.entries
     }
 
@@ -215,7 +216,7 @@ impl<'a, Op> Table<'a, Op> {
         when: When,
     ) -> Vec<Injection> {
         let mut table = Table::new(cluster, (point.base, when), point.seen.node.into());
-        table.add_outage("power loss before replies", 0, Brief, PowerLoss);
+        table.add_outage(Name::PowerLossBeforeReplies, 0, Brief, PowerLoss);
         let time = point.seen.at.since(point.began) + UNTIL_ACKNOWLEDGED;
         table.entries.iter_mut().for_each(|entry| entry.unanswered_for = Some(time));
         table.entries
@@ -230,7 +231,7 @@ impl<'a, Op> Table<'a, Op> {
         match &seen.effect {
             // The other faults are those of the first message.
             PointEffect::Message { .. } if point.is_midway => {
-                table.add_crashes_before(point, "crash in a broadcast", 0);
+                table.add_crashes_before(point, Name::CrashInBroadcast, 0);
             }
             PointEffect::Message { to, nth } => table.add_message_faults(point, *to, *nth),
             PointEffect::Reply { caller, request, nth } => {
@@ -244,9 +245,9 @@ impl<'a, Op> Table<'a, Op> {
                 table.add_lost_replies(*caller, request.as_deref().filter(|_| *nth == 1), *nth);
             }
             PointEffect::Answer => {
-                table.add_crashes_before(point, "crash before a response", 1);
+                table.add_crashes_before(point, Name::CrashBeforeResponse, 1);
                 let to = cluster.servers().find(|it| *it != seen.node).unwrap_or(seen.node).into();
-                table.add("retry", 0, Brief, Fault::Retry { client: ClientId(0), to });
+                table.add(Name::Retry, 0, Brief, Fault::Retry { client: ClientId(0), to });
                 table.add_interruptions(point);
             }
             PointEffect::Disk { call, file } => {
@@ -260,18 +261,18 @@ impl<'a, Op> Table<'a, Op> {
         table.entries
     }
 
-    fn add(&mut self, name: &'static str, tier: u8, span: Span, fault: Fault) {
+    fn add(&mut self, name: Name, tier: u8, span: Span, fault: Fault) {
         self.add_together(name, tier, span, vec![fault]);
     }
 
-    fn add_outage(&mut self, name: &'static str, tier: u8, span: Span, kind: FaultKind) {
+    fn add_outage(&mut self, name: Name, tier: u8, span: Span, kind: FaultKind) {
         if kind != Partitions || self.cluster.shape.nodes > 1 {
             self.add(name, tier, span, outage(kind, self.victim.clone()));
         }
     }
 
     /// Adds faults that begin together, if the fault model allows all of them.
-    fn add_together(&mut self, name: &'static str, tier: u8, span: Span, faults: Vec<Fault>) {
+    fn add_together(&mut self, name: Name, tier: u8, span: Span, faults: Vec<Fault>) {
         if faults.is_empty() || !faults.iter().all(|fault| self.cluster.allows(fault)) {
             return;
         }
@@ -350,12 +351,12 @@ impl<'a, Op> Table<'a, Op> {
 
     fn add_outages(&mut self) {
         let lengths = &self.cluster.lengths;
-        self.add_outage("isolation", 0, Long, Partitions);
+        self.add_outage(Name::Isolation, 0, Long, Partitions);
         for (name, kind) in [
-            ("long crash", Crashes),
-            ("long power loss", PowerLoss),
-            ("pause", Pauses),
-            ("long stop", Stops),
+            (Name::LongCrash, Crashes),
+            (Name::LongPowerLoss, PowerLoss),
+            (Name::Pause, Pauses),
+            (Name::LongStop, Stops),
         ] {
             let is_first = self.cluster.representatives.first() == Some(&self.victim);
             self.add_outage(name, u8::from(!is_first && kind != Crashes), Long, kind);
@@ -364,19 +365,22 @@ impl<'a, Op> Table<'a, Op> {
             for (tier, kind) in
                 [(0, Partitions), (1, Crashes), (1, Pauses), (2, PowerLoss), (2, Stops)]
             {
-                self.add_outage("longest outage", tier, Longest, kind);
+                self.add_outage(Name::LongestOutage, tier, Longest, kind);
             }
         }
-        self.add_outage("brief isolation", 1, Brief, Partitions);
-        for (name, kind) in
-            [("restart", Crashes), ("reboot", PowerLoss), ("stop", Stops), ("brief pause", Pauses)]
-        {
+        self.add_outage(Name::BriefIsolation, 1, Brief, Partitions);
+        for (name, kind) in [
+            (Name::Restart, Crashes),
+            (Name::Reboot, PowerLoss),
+            (Name::Stop, Stops),
+            (Name::BriefPause, Pauses),
+        ] {
             self.add_outage(name, 1, Brief, kind);
         }
         if !self.cluster.shape.claim.regions.sizes.is_empty() {
             for what in [RegionFault::Isolate, RegionFault::Crash, RegionFault::PowerLoss] {
                 self.add(
-                    "outage of a region",
+                    Name::OutageOfRegion,
                     0,
                     Long,
                     Fault::Region { node: self.victim.clone(), what },
@@ -389,36 +393,36 @@ impl<'a, Op> Table<'a, Op> {
         let (cluster, node) = (self.cluster, self.victim.clone());
         let (long, lasts) = (cluster.lengths.of(Long), cluster.lengths.with_requests(Long));
         let disk = |what| Fault::Disk { node: node.clone(), what };
-        self.add("slow disk", 0, Long, disk(DiskFault::Slow { by: lasts, lasts }));
+        self.add(Name::SlowDisk, 0, Long, disk(DiskFault::Slow { by: lasts, lasts }));
         if cluster.representatives.first() == Some(&node) {
             // A response can overtake these syncs.
             let by = (cluster.shape.timing.client_timeout / 5).min(cluster.lengths.soon * 6);
             let what = DiskFault::Slow { by, lasts };
             let all =
                 cluster.members().take(LINKS_MAX).map(|id| Fault::Disk { node: id.into(), what });
-            self.add_together("slow disks", 1, Brief, all.collect());
+            self.add_together(Name::SlowDisks, 1, Brief, all.collect());
         }
         self.add(
-            "slow node",
+            Name::SlowNode,
             1,
             Long,
             Fault::Slow { node: node.clone(), by: cluster.lengths.soon, lasts },
         );
-        self.add("full disk", 0, Brief, disk(DiskFault::Full { lasts, kept_percent: 0 }));
-        self.add("lying disk", 0, Brief, disk(DiskFault::Lies { lasts }));
-        self.add("clock jump", 0, Brief, Fault::Hurry { node: node.clone(), by: long });
+        self.add(Name::FullDisk, 0, Brief, disk(DiskFault::Full { lasts, kept_percent: 0 }));
+        self.add(Name::LyingDisk, 0, Brief, disk(DiskFault::Lies { lasts }));
+        self.add(Name::ClockJump, 0, Brief, Fault::Hurry { node: node.clone(), by: long });
         let clocks = [
             ClockFault::Drifts { percent: 300 },
             ClockFault::Drifts { percent: -90 },
             ClockFault::Freezes { lasts },
         ];
         for (tier, what) in [0, 1, 1].into_iter().zip(clocks) {
-            self.add("wrong clock", tier, Long, Fault::Clock { node: node.clone(), what });
+            self.add(Name::WrongClock, tier, Long, Fault::Clock { node: node.clone(), what });
         }
         if cluster.serves(&node) {
             for (tier, by) in [(0, Duration::ZERO), (1, cluster.lengths.soon * 4)] {
                 self.add(
-                    "doubled request",
+                    Name::DoubledRequest,
                     tier,
                     Brief,
                     Fault::DoubleRequest { nth: 1, client: ClientId(0), by },
@@ -433,7 +437,7 @@ impl<'a, Op> Table<'a, Op> {
         let applies = self.cluster.has_locks && self.cluster.serves(&self.victim);
         for nth in (1..=every).filter(|_| applies) {
             let fault = Fault::Stall { node: self.victim.clone(), nth, every, by, lasts };
-            self.add("thread delay", 0, Brief, fault);
+            self.add(Name::ThreadDelay, 0, Brief, fault);
         }
     }
 
@@ -458,12 +462,17 @@ impl<'a, Op> Table<'a, Op> {
                 peers.iter().map(link).collect()
             };
             self.add_together(
-                "one-way isolation",
+                Name::OneWayIsolation,
                 1,
                 Long,
                 each(&|from, to| Fault::Cut { from, to, both: false }),
             );
-            self.add_together("held links", tier, Long, each(&|from, to| Fault::Hold { from, to }));
+            self.add_together(
+                Name::HeldLinks,
+                tier,
+                Long,
+                each(&|from, to| Fault::Hold { from, to }),
+            );
             // Such a fault acts only on a link with traffic, so it hits one link.
             let Some((from, to)) = peers.first().map(|peer| {
                 if is_outgoing {
@@ -475,10 +484,10 @@ impl<'a, Op> Table<'a, Op> {
                 return;
             };
             for (name, what) in [
-                ("lossy link", LinkFault::Loses { ratio: Ratio::new(1, 2) }),
-                ("late link", LinkFault::Late { by: cluster.lengths.of(Late) }),
+                (Name::LossyLink, LinkFault::Loses { ratio: Ratio::new(1, 2) }),
+                (Name::LateLink, LinkFault::Late { by: cluster.lengths.of(Late) }),
                 (
-                    "congested link",
+                    Name::CongestedLink,
                     LinkFault::Narrow { per_second: 5, queue: 2, overflow: Overflow::DropNewest },
                 ),
             ] {
@@ -503,21 +512,26 @@ impl<'a, Op> Table<'a, Op> {
             let (from, to) = (node.clone(), to.clone());
             if peers.len() > 1 {
                 self.add(
-                    "cut link",
+                    Name::CutLink,
                     1,
                     Brief,
                     Fault::Cut { from: from.clone(), to: to.clone(), both: false },
                 );
                 self.add(
-                    "long cut link",
+                    Name::LongCutLink,
                     1,
                     Long,
                     Fault::Cut { from: from.clone(), to: to.clone(), both: true },
                 );
             }
-            self.add("old messages", 1, Brief, Fault::Echo { from: from.clone(), to: to.clone() });
+            self.add(
+                Name::OldMessages,
+                1,
+                Brief,
+                Fault::Echo { from: from.clone(), to: to.clone() },
+            );
             if cluster.shape.claim.has_link_resets() {
-                self.add("reset link", 0, Brief, Fault::ResetLink { from, to });
+                self.add(Name::ResetLink, 0, Brief, Fault::ResetLink { from, to });
             }
         }
     }
@@ -539,7 +553,7 @@ impl<'a, Op> Table<'a, Op> {
             for what in forms.into_iter().filter(|it| DamageKind::of(*it) == Some(*kind)) {
                 let node = self.victim.clone();
                 self.add(
-                    "damage",
+                    Name::Damage,
                     0,
                     Brief,
                     match files.clone() {
@@ -551,18 +565,18 @@ impl<'a, Op> Table<'a, Op> {
         }
     }
 
-    fn add_crashes_before(&mut self, point: &Point, name: &'static str, tier: u8) {
+    fn add_crashes_before(&mut self, point: &Point, name: Name, tier: u8) {
         let Some(crash_point) = point.seen.crash_point else { return };
         let (node, point) = (self.victim.clone(), Some(crash_point));
         self.add(name, tier, Brief, Fault::Crash { node: node.clone(), point });
         self.add(
-            "long crash at an effect",
+            Name::LongCrashAtEffect,
             tier + 1,
             Long,
             Fault::Crash { node: node.clone(), point },
         );
         self.add(
-            "power loss at an effect",
+            Name::PowerLossAtEffect,
             tier + 1,
             Brief,
             Fault::PowerLoss { node, point, kept_percent: 0 },
@@ -572,8 +586,8 @@ impl<'a, Op> Table<'a, Op> {
     /// Takes the node down once it has sent something that others rely on.
     fn add_crashes_after(&mut self, at: Time, tier: u8) {
         let when = std::mem::replace(&mut self.when, When::At(at + Duration::from_micros(1)));
-        self.add_outage("power loss after a message", tier, Brief, PowerLoss);
-        self.add_outage("crash after a message", tier + 1, Brief, Crashes);
+        self.add_outage(Name::PowerLossAfterMessage, tier, Brief, PowerLoss);
+        self.add_outage(Name::CrashAfterMessage, tier + 1, Brief, Crashes);
         self.when = when;
     }
 
@@ -581,62 +595,62 @@ impl<'a, Op> Table<'a, Op> {
         let lengths = &self.cluster.lengths;
         let (from, to) = (self.victim.clone(), Target::Node(receiver));
         let link = || (from.clone(), to.clone());
-        self.add_crashes_before(point, "crash before a message", 1);
+        self.add_crashes_before(point, Name::CrashBeforeMessage, 1);
         self.add_crashes_after(point.seen.at, 1);
         // The node has got the input that causes the message, and the message is lost on its way.
         let sent = When::At(point.seen.at + Duration::from_micros(1));
         let (entries, when) = (self.entries.len(), std::mem::replace(&mut self.when, sent));
-        self.add_outage("quiet isolation at a message", 0, Long, Partitions);
+        self.add_outage(Name::QuietIsolationAtMessage, 0, Long, Partitions);
         self.when = when;
         self.entries[entries..].iter_mut().for_each(|entry| entry.is_quiet = true);
-        self.add_outage("isolation at a message", 1, Long, Partitions);
-        self.add_outage("pause before a message", 2, Long, Pauses);
+        self.add_outage(Name::IsolationAtMessage, 1, Long, Partitions);
+        self.add_outage(Name::PauseBeforeMessage, 2, Long, Pauses);
         // TCP hides most faults of single packets.
         let tier = if self.cluster.has_kernel { 3 } else { 0 };
         let single = |fault: &dyn Fn(Target, Target) -> Fault| fault(from.clone(), to.clone());
-        self.add("lost message", tier, Brief, single(&|from, to| Fault::Drop { nth, from, to }));
+        self.add(Name::LostMessage, tier, Brief, single(&|from, to| Fault::Drop { nth, from, to }));
         for (tier, span) in [(tier, Brief), (tier + 1, Long)] {
             let by = lengths.with_requests(span);
             self.add(
-                "late message",
+                Name::LateMessage,
                 tier,
                 span,
                 single(&|from, to| Fault::Delay { nth, from, to, by }),
             );
             self.add(
-                "doubled message",
+                Name::DoubledMessage,
                 tier,
                 span,
                 single(&|from, to| Fault::Double { nth, from, to, by }),
             );
         }
         self.add(
-            "overtaken message",
+            Name::OvertakenMessage,
             tier,
             Brief,
             single(&|from, to| Fault::Swap { nth, from, to }),
         );
         self.add(
-            "corrupt message",
+            Name::CorruptMessage,
             tier,
             Brief,
             single(&|from, to| Fault::Corrupt { nth, from, to, bit: 100 }),
         );
-        self.add("held message", 1, Long, single(&|from, to| Fault::Hold { from, to }));
+        self.add(Name::HeldMessage, 1, Long, single(&|from, to| Fault::Hold { from, to }));
         self.add(
-            "cut at a message",
+            Name::CutAtMessage,
             2,
             Long,
             single(&|from, to| Fault::Cut { from, to, both: false }),
         );
         if self.cluster.has_kernel && self.cluster.shape.claim.has_link_resets() {
             let (from, to) = link();
-            self.add("reset at a message", 1, Brief, Fault::ResetLink { from, to });
+            self.add(Name::ResetAtMessage, 1, Brief, Fault::ResetLink { from, to });
         }
         (self.victim, self.peer) = (to.clone(), Some(point.seen.node));
-        self.add_outage("crash of the receiver", 1, Brief, Crashes);
-        self.add_outage("pause of the receiver", 2, Long, Pauses);
-        self.add_outage("stop of the receiver", 2, Brief, Stops);
+        self.add_outage(Name::CrashOfReceiver, 1, Brief, Crashes);
+        self.add_outage(Name::PauseOfReceiver, 2, Long, Pauses);
+        self.add_outage(Name::StopOfReceiver, 2, Brief, Stops);
     }
 
     fn add_lost_replies(&mut self, caller: Option<NodeId>, request: Option<&str>, nth: u32) {
@@ -656,15 +670,15 @@ impl<'a, Op> Table<'a, Op> {
             let cut = |span| lose(ReplyLoss::Cut(cluster.lengths.with_requests(span)));
             match loss {
                 ReplyLoss::Crash => {
-                    self.add("crash of the server", tier, Brief, lose(loss));
-                    self.add("long crash of the server", 2, Long, lose(loss));
+                    self.add(Name::CrashOfServer, tier, Brief, lose(loss));
+                    self.add(Name::LongCrashOfServer, 2, Long, lose(loss));
                 }
                 ReplyLoss::Cut(_) if caller.is_some() => {
-                    self.add("lost reply", 1, Long, cut(Long));
-                    self.add("late reply", 1, Late, cut(Late));
+                    self.add(Name::LostReply, 1, Long, cut(Long));
+                    self.add(Name::LateReply, 1, Late, cut(Late));
                 }
-                ReplyLoss::Cut(_) => self.add("lost response", 2, Late, cut(Long)),
-                _ => self.add("reset at a reply", tier, Brief, lose(loss)),
+                ReplyLoss::Cut(_) => self.add(Name::LostResponse, 2, Late, cut(Long)),
+                _ => self.add(Name::ResetAtReply, tier, Brief, lose(loss)),
             }
         }
     }
@@ -673,19 +687,19 @@ impl<'a, Op> Table<'a, Op> {
     fn add_caller_faults(&mut self, point: &Point, caller: NodeId) {
         self.add_crashes_after(point.seen.at, 1);
         (self.victim, self.peer) = (caller.into(), Some(point.seen.node));
-        self.add_outage("crash of the caller", 0, Brief, Crashes);
-        self.add_outage("pause of the caller", 0, Long, Pauses);
-        self.add_outage("power loss of the caller", 1, Brief, PowerLoss);
-        self.add_outage("stop of the caller", 1, Brief, Stops);
-        self.add_outage("long crash of the caller", 2, Long, Crashes);
+        self.add_outage(Name::CrashOfCaller, 0, Brief, Crashes);
+        self.add_outage(Name::PauseOfCaller, 0, Long, Pauses);
+        self.add_outage(Name::PowerLossOfCaller, 1, Brief, PowerLoss);
+        self.add_outage(Name::StopOfCaller, 1, Brief, Stops);
+        self.add_outage(Name::LongCrashOfCaller, 2, Long, Crashes);
         let lengths = &self.cluster.lengths;
         if lengths.of(Longest) > lengths.of(Long) {
-            self.add_outage("longest pause of the caller", 1, Longest, Pauses);
+            self.add_outage(Name::LongestPauseOfCaller, 1, Longest, Pauses);
         }
         // The link is only late for a moment, so the effects of a conflicting write arrive first.
         let (from, to) = (point.seen.node.into(), caller.into());
         let what = LinkFault::Late { by: lengths.with_requests(Brief) };
-        self.add("overtaken reply", 1, Brief, Fault::Link { from, to, what, lasts: MOMENT });
+        self.add(Name::OvertakenReply, 1, Brief, Fault::Link { from, to, what, lasts: MOMENT });
     }
 
     /// Stops or pauses a node that is about to respond to a client.
@@ -694,8 +708,8 @@ impl<'a, Op> Table<'a, Op> {
         if self.cluster.has_kernel && at.since(point.began) > BEFORE_RESPONSE * 2 {
             self.when = When::At(Time::ZERO + at.since(Time::ZERO + BEFORE_RESPONSE));
         }
-        self.add_outage("stop during a request", 0, Brief, Stops);
-        self.add_outage("pause during a request", 1, Long, Pauses);
+        self.add_outage(Name::StopDuringRequest, 0, Brief, Stops);
+        self.add_outage(Name::PauseDuringRequest, 1, Long, Pauses);
     }
 
     /// Lets the node fall behind while the writes of this base go on, so that it may need a snapshot.
@@ -703,10 +717,10 @@ impl<'a, Op> Table<'a, Op> {
         let (lasts, entries) = (self.cluster.lengths.with_requests(Long), self.entries.len());
         let what = DiskFault::Slow { by: self.cluster.lengths.of(Long) / 5, lasts };
         self.base = base;
-        self.add("lagging disk", 0, Long, Fault::Disk { node: self.victim.clone(), what });
+        self.add(Name::LaggingDisk, 0, Long, Fault::Disk { node: self.victim.clone(), what });
         // The node must catch up without the help of a restart.
         self.entries[entries..].iter_mut().for_each(|entry| entry.ends.clear());
-        self.add_outage("lagging node", 1, Long, Partitions);
+        self.add_outage(Name::LaggingNode, 1, Long, Partitions);
     }
 
     fn add_disk_faults(&mut self, point: &Point, call: FileCall, file: Option<&str>) {
@@ -718,7 +732,7 @@ impl<'a, Op> Table<'a, Op> {
                     let point = FilePoint::new(is_after, call, FilePattern::new(name));
                     let tier = u8::from(call != FileCall::Syncs) + index.min(2) as u8;
                     self.add(
-                        "outage at a file",
+                        Name::OutageAtFile,
                         tier,
                         Brief,
                         Fault::AtFile { node: node.clone(), point, kept },
@@ -726,11 +740,11 @@ impl<'a, Op> Table<'a, Op> {
                 }
             }
         } else if let Some(crash_point) = point.seen.crash_point {
-            self.add_crashes_before(point, "crash at the disk", u8::from(call == FileCall::Writes));
+            self.add_crashes_before(point, Name::CrashAtDisk, u8::from(call == FileCall::Writes));
             // A write that lacks only its end is most easily taken for a whole one.
             for kept_percent in [99, 50].into_iter().filter(|_| call == FileCall::Syncs) {
                 self.add(
-                    "torn write",
+                    Name::TornWrite,
                     1,
                     Brief,
                     Fault::PowerLoss { node: node.clone(), point: Some(crash_point), kept_percent },
@@ -743,17 +757,17 @@ impl<'a, Op> Table<'a, Op> {
             _ => return,
         };
         let disk = |what| Fault::Disk { node: node.clone(), what };
-        self.add("disk error", 0, Brief, disk(DiskFault::Fails { call, kept_percent: 0 }));
+        self.add(Name::DiskError, 0, Brief, disk(DiskFault::Fails { call, kept_percent: 0 }));
         match call {
             DiskCall::Write => self.add(
-                "partial write",
+                Name::PartialWrite,
                 1,
                 Brief,
                 disk(DiskFault::Fails { call, kept_percent: 50 }),
             ),
             DiskCall::Sync => {
                 let lasts = self.cluster.lengths.with_requests(Long);
-                self.add("slow sync", 1, Long, disk(DiskFault::Slow { by: lasts, lasts }));
+                self.add(Name::SlowSync, 1, Long, disk(DiskFault::Slow { by: lasts, lasts }));
             }
         }
     }
