@@ -7,7 +7,7 @@ use crate::invariants::{self, Options};
 use crate::spec::Spec;
 use crate::spec::workload::{AnyWorkload, Op, Ret, Workload};
 use crate::ties::check_with_views;
-use crate::verdict::STALE_READ;
+use crate::verdict::{LOST_ELEMENT, STALE_READ};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The rule that [`check`] applies to a set.
@@ -57,7 +57,7 @@ fn check_moments(
                 .or_else(|| find_vanished_value(history, &first_reads, *read, names))
         };
         let mut anomaly = final_reads.iter().find_map(find_wrong)?;
-        if anomaly.name == "lost element" && !is_any_lost(history, final_reads, &anomaly) {
+        if anomaly.name == LOST_ELEMENT && !is_any_lost(history, final_reads, &anomaly) {
             (anomaly.name, anomaly.headline) = (STALE_READ, STALE_READ.to_owned());
         }
         Some(anomaly)
@@ -175,7 +175,7 @@ fn find_vanished_value(
                 names.key(key),
                 names.operation(earlier)
             );
-            Anomaly::new("lost element", SET_RULE, sentence, vec![earlier, read])
+            Anomaly::new(LOST_ELEMENT, SET_RULE, sentence, vec![earlier, read])
         })
     })
 }

@@ -80,6 +80,39 @@ pub const SANITIZER_REPORT: &str = "a sanitizer reports an error";
 pub const FATAL_LINE: &str = "a fatal line is logged";
 #[doc(hidden)]
 pub const LIVELOCK: &str = "the nodes are in a livelock";
+#[doc(hidden)]
+pub const LOST_WRITE_OF_WRITER: &str = "lost acknowledged write of a writer";
+#[doc(hidden)]
+pub const LOST_ELEMENT: &str = "lost element";
+pub(crate) const LOST_TRANSACTION_WRITE: &str = "lost write";
+pub(crate) const LOST_APPEND: &str = "lost append";
+/// The start of each clause that [names a loss](Failure::names_loss).
+const LOSS_PREFIX: &str = "lost ";
+pub(crate) const NO_ORDER: &str = "no order explains";
+#[doc(hidden)]
+pub const BACKUP_LACKS_WRITE: &str = "a backup lacks a write";
+#[doc(hidden)]
+pub const NODE_EXIT: &str = "a node ends by itself";
+/// The location that a panic has if a process ended without one.
+#[doc(hidden)]
+pub const EXIT_LOCATION: &str = "its exit";
+#[doc(hidden)]
+pub const KEEPS_DYING: &str = "a node keeps dying";
+#[doc(hidden)]
+pub const NOT_HEALTHY: &str = "a node does not become healthy";
+#[doc(hidden)]
+pub const UPGRADE_JOB_FAILS: &str = "a job fails at an upgrade";
+#[doc(hidden)]
+pub const DENIED_WARNING: &str = "denied warning";
+
+#[doc(hidden)]
+pub const NO_PANIC: &str = "no panic";
+#[doc(hidden)]
+pub const TERMINATES: &str = "terminates";
+const PROTOCOL: &str = "protocol";
+const TESTS: &str = "tests";
+const AVAILABLE: &str = "available";
+const CONVERGES: &str = "converges";
 
 /// Stands for a secret in the texts of programs.
 #[doc(hidden)]
@@ -92,14 +125,12 @@ const BEFORE_DETAIL: &str = " [";
 /// Maximum number of characters of a detail.
 const DETAIL_MAX: usize = 600;
 /// The properties whose clauses can have a cause or a detail. Those of other properties can be any text of a user.
-const REFINED_PROPERTIES: [&str; 6] =
-    ["no panic", "protocol", "terminates", "tests", "available", "converges"];
+const REFINED_PROPERTIES: [&str; 6] = [NO_PANIC, PROTOCOL, TERMINATES, TESTS, AVAILABLE, CONVERGES];
 const BEFORE_SERVICE: &str = " (service ";
 const BEFORE_GROUP: &str = " (group ";
 /// The only property whose clauses can name a group.
 const REFERENCE: &str = "reference";
 const JUDGE: &str = "judge";
-const DENIED_WARNING: &str = "denied warning";
 const DATE_WORDS: [&str; 19] = [
     "Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun", "Jan", "Feb", "Mar", "Apr", "May", "Jun",
     "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
@@ -128,50 +159,173 @@ pub fn message_pattern(message: &str) -> String {
     first_characters(&words.join(" "), CAUSE_MAX).trim_end().to_owned()
 }
 
-/// A clause has up to four parts: ``a node ends by itself, after `SIGSEGV` [in expire < main] (service db)``. They are
-/// the wide clause, the cause, the detail and the scope, and must be added in this order. The scope is a service or a
-/// replication group.
-impl Failure {
-    /// Whether this is the failure that a file names. Earlier releases called a write lost that some node still had,
-    /// had no clauses for dirty reads and for nodes that differ, and no causes, details or scopes.
-    #[must_use]
-    pub fn matches_saved(&self, saved: &Failure) -> bool {
-        let scopes = self.split_scope().zip(saved.split_scope());
-        scopes.is_none_or(|((_, own), (_, other))| own == other)
-            && self.without_scope().matches_unscoped(&saved.without_scope())
+/// The service or the replication group in which a failure occurred.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Scope<'a> {
+    Service(&'a str),
+    Group(&'a str),
+}
+
+impl<'a> Scope<'a> {
+    const fn name(self) -> &'a str {
+        let (Scope::Service(name) | Scope::Group(name)) = self;
+        name
+    }
+}
+
+/// The parts of a failure's name. A clause has up to four:
+/// ``a node ends by itself, after `SIGSEGV` [in expire < main] (service db)``. They are the wide clause, the cause, the
+/// detail and the scope. Printing a parsed name gives its clause again.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct Name<'a> {
+    property: &'a str,
+    wide_clause: &'a str,
+    cause: Option<&'a str>,
+    detail: Option<&'a str>,
+    scope: Option<Scope<'a>>,
+}
+
+impl<'a> Name<'a> {
+    /// Takes the parts from the end of the clause. Text that only looks like a part stays in the wide clause.
+    fn parse(Failure { property, clause }: &'a Failure) -> Name<'a> {
+        let mut name =
+            Name { property, wide_clause: clause, cause: None, detail: None, scope: None };
+        if let Some((rest, scope)) = name.split_scope() {
+            (name.wide_clause, name.scope) = (rest, Some(scope));
+        }
+        if let Some((rest, detail)) = name.split_detail() {
+            (name.wide_clause, name.detail) = (rest, Some(detail));
+        }
+        if let Some((rest, cause)) = name.split_cause() {
+            (name.wide_clause, name.cause) = (rest, Some(cause));
+        }
+        name
     }
 
-    fn matches_unscoped(&self, saved: &Failure) -> bool {
-        let old_clauses: &[&str] = match &*self.clause {
-            STALE_READ => &[NODES_DIFFER, LOST_WRITE, "lost element", "lost write", "lost append"],
-            DIRTY_READ => &[STALE_READ],
-            NODES_DIFFER => &[
-                STALE_READ,
-                "no order explains",
-                LOST_WRITE,
-                "lost element",
-                "lost write",
-                "lost append",
-            ],
-            _ => &[],
-        };
-        // Earlier releases noticed these only by the exit that followed.
-        if [CRASH, SANITIZER_REPORT].contains(&self.wide_clause())
-            && ["a node ends by itself", "its exit"].contains(&saved.wide_clause())
-        {
-            return saved.detail().is_none() || saved.detail() == self.detail();
+    fn is_refined(self) -> bool {
+        REFINED_PROPERTIES.contains(&self.property)
+    }
+
+    fn split_scope(self) -> Option<(&'a str, Scope<'a>)> {
+        let is_group = self.property == REFERENCE;
+        let before = if is_group { BEFORE_GROUP } else { BEFORE_SERVICE };
+        let (rest, name) = self.wide_clause.strip_suffix(')')?.rsplit_once(before)?;
+        let can_have_scope = is_group || self.is_refined() || rest.starts_with(DENIED_WARNING);
+        let scope = if is_group { Scope::Group(name) } else { Scope::Service(name) };
+        (can_have_scope && !name.is_empty() && name.chars().all(is_in_scope_name))
+            .then_some((rest, scope))
+    }
+
+    fn split_detail(self) -> Option<(&'a str, &'a str)> {
+        let clause = self.wide_clause.strip_suffix(']')?;
+        // A cause stands between backticks, and can contain brackets.
+        let is_outside = |start: &usize| clause[..*start].matches('`').count().is_multiple_of(2);
+        let start = clause.match_indices(BEFORE_DETAIL).map(|(start, _)| start).find(is_outside)?;
+        let (rest, detail) = (&clause[..start], &clause[start + BEFORE_DETAIL.len()..]);
+        // Each kind of warning has a property of its own.
+        (rest == DENIED_WARNING || self.is_refined()).then_some((rest, detail))
+    }
+
+    fn split_cause(self) -> Option<(&'a str, &'a str)> {
+        self.wide_clause.strip_suffix('`')?.split_once(BEFORE_CAUSE).filter(|_| self.is_refined())
+    }
+
+    fn to_failure(self) -> Failure {
+        let mut clause = self.wide_clause.to_owned();
+        if let Some(cause) = self.cause {
+            clause.extend([BEFORE_CAUSE, cause, "`"]);
         }
-        let has_same_details = match (self.detail(), saved.detail()) {
-            (None, _) => saved.cause().is_none() || self.cause() == saved.cause(),
+        if let Some(detail) = self.detail {
+            clause.extend([BEFORE_DETAIL, detail, "]"]);
+        }
+        match self.scope {
+            Some(Scope::Service(name)) => clause.extend([BEFORE_SERVICE, name, ")"]),
+            Some(Scope::Group(name)) => clause.extend([BEFORE_GROUP, name, ")"]),
+            None => {}
+        }
+        Failure { property: self.property.to_owned(), clause }
+    }
+
+    const fn without_scope(self) -> Name<'a> {
+        Name { scope: None, ..self }
+    }
+
+    const fn without_detail(self) -> Name<'a> {
+        Name { detail: None, scope: None, ..self }
+    }
+
+    /// The clause, if it has neither a cause nor a detail.
+    fn plain_clause(self) -> Option<&'a str> {
+        (self.cause.is_none() && self.detail.is_none()).then_some(self.wide_clause)
+    }
+
+    fn is_about_progress(self) -> bool {
+        [AVAILABLE, CONVERGES].contains(&self.property)
+    }
+
+    /// See [`Failure::matches_saved`]. Neither name has a scope.
+    fn matches_unscoped(self, saved: Name<'_>) -> bool {
+        // Earlier releases noticed these only by the exit that followed.
+        if [CRASH, SANITIZER_REPORT].contains(&self.wide_clause)
+            && [NODE_EXIT, EXIT_LOCATION].contains(&saved.wide_clause)
+        {
+            return saved.detail.is_none() || saved.detail == self.detail;
+        }
+        let has_same_details = match (self.detail, saved.detail) {
+            (None, _) => saved.cause.is_none() || self.cause == saved.cause,
             (Some(_), None) => true,
             // Errors and log lines change with the program, and differ in real execution.
             (Some(_), Some(_)) => {
                 self == saved || self.is_about_progress() || self.extends_test_name_of(saved)
             }
         };
-        let is_same = self.wide_clause() == saved.wide_clause() && has_same_details;
-        let is_same = is_same || self.may_be_named_by(saved);
-        self.property == saved.property && (is_same || old_clauses.contains(&&*saved.clause))
+        let is_same = self.wide_clause == saved.wide_clause && has_same_details;
+        let is_same = is_same || self.to_failure().may_be_named_by(&saved.to_failure());
+        let is_old = saved.plain_clause().is_some_and(|it| self.old_clauses().contains(&it));
+        self.property == saved.property && (is_same || is_old)
+    }
+
+    /// The clauses that earlier releases had for this failure.
+    fn old_clauses(self) -> &'static [&'static str] {
+        match self.plain_clause() {
+            Some(STALE_READ) => {
+                &[NODES_DIFFER, LOST_WRITE, LOST_ELEMENT, LOST_TRANSACTION_WRITE, LOST_APPEND]
+            }
+            Some(DIRTY_READ) => &[STALE_READ],
+            Some(NODES_DIFFER) => &[
+                STALE_READ,
+                NO_ORDER,
+                LOST_WRITE,
+                LOST_ELEMENT,
+                LOST_TRANSACTION_WRITE,
+                LOST_APPEND,
+            ],
+            _ => &[],
+        }
+    }
+
+    fn extends_test_name_of(self, saved: Name<'_>) -> bool {
+        let Some((own, old)) = self.detail.zip(saved.detail) else { return false };
+        let is_part = |level: &str| level.split('#').next().map(str::trim_end) == Some(old);
+        self.property == TESTS
+            && self.without_detail() == saved.without_detail()
+            && own.split(" > ").any(is_part)
+    }
+}
+
+/// A cause, a detail and a scope must be added in this order. The scope is a service or a replication group.
+impl Failure {
+    fn name(&self) -> Name<'_> {
+        Name::parse(self)
+    }
+
+    /// Whether this is the failure that a file names. Earlier releases called a write lost that some node still had,
+    /// had no clauses for dirty reads and for nodes that differ, and no causes, details or scopes.
+    #[must_use]
+    pub fn matches_saved(&self, saved: &Failure) -> bool {
+        let (own, saved) = (self.name(), saved.name());
+        own.scope.zip(saved.scope).is_none_or(|(own, other)| own.name() == other.name())
+            && own.without_scope().matches_unscoped(saved.without_scope())
     }
 
     /// Whether this is the same test with a longer name. Earlier releases read only one level of nested TAP tests, and
@@ -179,11 +333,7 @@ impl Failure {
     #[doc(hidden)]
     #[must_use]
     pub fn extends_test_name_of(&self, saved: &Failure) -> bool {
-        let Some((own, old)) = self.detail().zip(saved.detail()) else { return false };
-        let is_part = |level: &str| level.split('#').next().map(str::trim_end) == Some(old);
-        self.property == "tests"
-            && self.without_detail() == saved.without_detail()
-            && own.split(" > ").any(is_part)
+        self.name().extends_test_name_of(saved.name())
     }
 
     /// The source file of a Rust panic, without its line.
@@ -191,7 +341,23 @@ impl Failure {
     #[must_use]
     pub fn panic_file(&self) -> Option<&str> {
         let (file, line) = self.wide_clause().rsplit_once(':')?;
-        (self.property == "no panic" && line.parse::<u32>().is_ok()).then_some(file)
+        (self.property == NO_PANIC && line.parse::<u32>().is_ok()).then_some(file)
+    }
+
+    /// Whether the clause names something that was lost, such as a write, an element or an update.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn names_loss(&self) -> bool {
+        self.wide_clause().starts_with(LOSS_PREFIX)
+    }
+
+    /// Whether the first node of its violation is the one whose process has failed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_of_process(&self) -> bool {
+        [NO_PANIC, TERMINATES].contains(&&*self.property)
+            || [DENIED_WARNING, KEEPS_DYING, NOT_HEALTHY, UPGRADE_JOB_FAILS]
+                .contains(&self.wide_clause())
     }
 
     /// Whether a file has saved this name, although it may mask secrets in another way.
@@ -220,7 +386,7 @@ impl Failure {
     #[doc(hidden)]
     #[must_use]
     pub fn is_about_progress(&self) -> bool {
-        ["available", "converges"].contains(&&*self.property)
+        self.name().is_about_progress()
     }
 
     /// The same end of a node, told apart from others by the [pattern](message_pattern) of its last message.
@@ -229,7 +395,7 @@ impl Failure {
     pub fn with_cause(self, message: &str) -> Failure {
         match &*message_pattern(message) {
             "" => self,
-            cause => Failure { clause: format!("{}{BEFORE_CAUSE}{cause}`", self.clause), ..self },
+            cause => Name { cause: Some(cause), ..self.name() }.to_failure(),
         }
     }
 
@@ -241,139 +407,106 @@ impl Failure {
         let words = detail.split(|letter: char| letter.is_whitespace() || letter.is_control());
         let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
         let detail = first_characters(&words.join(" "), DETAIL_MAX).to_owned();
-        let mut failure = self.without_detail();
-        if !detail.is_empty() {
-            failure.clause.extend([BEFORE_DETAIL, &detail, "]"]);
-        }
-        failure
+        let detail = Some(&*detail).filter(|detail| !detail.is_empty());
+        Name { detail, ..self.name().without_scope() }.to_failure()
     }
 
     /// The same failure in a service, which is a role of a target file. Only a failure of a process can name one.
     #[doc(hidden)]
     #[must_use]
     pub fn with_service(self, service: &str) -> Failure {
-        self.with_scope(BEFORE_SERVICE, service)
+        self.with_scope(Scope::Service(&scope_name(service)))
     }
 
     /// The same failure in a replication group. Only a failure of the reference model can name one.
     #[doc(hidden)]
     #[must_use]
     pub fn with_group(self, group: &str) -> Failure {
-        self.with_scope(BEFORE_GROUP, group)
+        self.with_scope(Scope::Group(&scope_name(group)))
     }
 
     /// The same failure with the service or the group of another one, unless it has its own.
     #[doc(hidden)]
     #[must_use]
     pub fn in_scope_of(&self, other: &Failure) -> Failure {
-        if self.has_scope() || self.property != other.property {
-            return self.clone();
+        match other.name().scope {
+            Some(scope) if !self.has_scope() && self.property == other.property => {
+                self.clone().with_scope(scope)
+            }
+            _ => self.clone(),
         }
-        let failure = self.clone().with_service(other.service().unwrap_or_default());
-        failure.with_group(other.group().unwrap_or_default())
     }
 
-    fn with_scope(self, before: &str, name: &str) -> Failure {
-        let name = name.replace(|letter| !is_in_scope_name(letter), "_");
-        let clause = format!("{}{before}{name})", self.without_scope().clause);
-        let scoped = Failure { property: self.property.clone(), clause };
+    fn with_scope(self, scope: Scope<'_>) -> Failure {
+        let scoped = Name { scope: Some(scope), ..self.name() }.to_failure();
         if scoped.has_scope() { scoped } else { self }
-    }
-
-    /// The clause without its scope, and the name of the service or the group.
-    fn split_scope(&self) -> Option<(&str, &str)> {
-        let before = if self.property == REFERENCE { BEFORE_GROUP } else { BEFORE_SERVICE };
-        let (clause, name) = self.clause.strip_suffix(')')?.rsplit_once(before)?;
-        let can_have_scope = self.property == REFERENCE
-            || REFINED_PROPERTIES.contains(&&*self.property)
-            || clause.starts_with(DENIED_WARNING);
-        (can_have_scope && !name.is_empty() && name.chars().all(is_in_scope_name))
-            .then_some((clause, name))
-    }
-
-    fn unscoped_clause(&self) -> &str {
-        self.split_scope().map_or(&self.clause, |(clause, _)| clause)
     }
 
     /// Whether it names a service or a group.
     #[doc(hidden)]
     #[must_use]
     pub fn has_scope(&self) -> bool {
-        self.split_scope().is_some()
+        self.name().scope.is_some()
     }
 
     /// The name of [`Failure::with_service`].
     #[doc(hidden)]
     #[must_use]
     pub fn service(&self) -> Option<&str> {
-        self.split_scope().filter(|_| self.property != REFERENCE).map(|(_, name)| name)
+        let Some(Scope::Service(name)) = self.name().scope else { return None };
+        Some(name)
     }
 
     /// The name of [`Failure::with_group`].
     #[doc(hidden)]
     #[must_use]
     pub fn group(&self) -> Option<&str> {
-        self.split_scope().filter(|_| self.property == REFERENCE).map(|(_, name)| name)
+        let Some(Scope::Group(name)) = self.name().scope else { return None };
+        Some(name)
     }
 
     /// The failure without its service or group.
     #[doc(hidden)]
     #[must_use]
     pub fn without_scope(&self) -> Failure {
-        Failure { property: self.property.clone(), clause: self.unscoped_clause().to_owned() }
+        self.name().without_scope().to_failure()
     }
 
     /// The failure as it was before [`Failure::with_detail`], so also without its scope.
     #[doc(hidden)]
     #[must_use]
     pub fn without_detail(&self) -> Failure {
-        let clause = self.split_detail().map_or(self.unscoped_clause(), |(clause, _)| clause);
-        Failure { property: self.property.clone(), clause: clause.to_owned() }
-    }
-
-    fn split_detail(&self) -> Option<(&str, &str)> {
-        let clause = self.unscoped_clause().strip_suffix(']')?;
-        // A cause stands between backticks, and can contain brackets.
-        let is_outside = |start: &usize| clause[..*start].matches('`').count().is_multiple_of(2);
-        let start = clause.match_indices(BEFORE_DETAIL).map(|(start, _)| start).find(is_outside)?;
-        let parts = (&clause[..start], &clause[start + BEFORE_DETAIL.len()..]);
-        // Each kind of warning has a property of its own.
-        let is_warning = parts.0 == DENIED_WARNING;
-        (is_warning || REFINED_PROPERTIES.contains(&&*self.property)).then_some(parts)
-    }
-
-    fn split_cause(&self) -> Option<(&str, &str)> {
-        let clause = self.split_detail().map_or(self.unscoped_clause(), |(clause, _)| clause);
-        let parts = clause.strip_suffix('`')?.split_once(BEFORE_CAUSE);
-        parts.filter(|_| REFINED_PROPERTIES.contains(&&*self.property))
+        self.name().without_detail().to_failure()
     }
 
     /// The text of [`Failure::with_detail`].
     #[doc(hidden)]
     #[must_use]
     pub fn detail(&self) -> Option<&str> {
-        self.split_detail().map(|(_, detail)| detail)
+        self.name().detail
     }
 
     /// The message of [`Failure::with_cause`], as far as it counts.
     #[doc(hidden)]
     #[must_use]
     pub fn cause(&self) -> Option<&str> {
-        self.split_cause().map(|(_, cause)| cause)
+        self.name().cause
     }
 
     /// The clause without its cause, its detail and its scope.
     #[doc(hidden)]
     #[must_use]
     pub fn wide_clause(&self) -> &str {
-        self.split_cause()
-            .or_else(|| self.split_detail())
-            .map_or(self.unscoped_clause(), |(clause, _)| clause)
+        self.name().wide_clause
     }
 }
 
 fn is_in_scope_name(letter: char) -> bool {
     letter.is_alphanumeric() || "-_.".contains(letter)
+}
+
+fn scope_name(name: &str) -> String {
+    name.replace(|letter| !is_in_scope_name(letter), "_")
 }
 
 impl std::fmt::Display for Failure {
@@ -384,7 +517,30 @@ impl std::fmt::Display for Failure {
 
 #[cfg(test)]
 mod tests {
-    use super::Failure;
+    use super::*;
+
+    #[test]
+    fn a_parsed_name_prints_its_clause_again() {
+        let parts =
+            ["a", DENIED_WARNING, ", after `x [y]`", " [z]", " (service s)", " (group g)", "`", ""];
+        for property in [NO_PANIC, REFERENCE, JUDGE] {
+            for number in 0..parts.len().pow(4) {
+                let part = |place| parts[number / parts.len().pow(place) % parts.len()];
+                let failure =
+                    Failure { property: property.into(), clause: (0..4).map(part).collect() };
+                assert_eq!(failure.name().to_failure(), failure);
+            }
+        }
+    }
+
+    #[test]
+    fn each_clause_of_lost_data_names_a_loss() {
+        let names_loss =
+            |clause| Violation::new("any", clause, Time::ZERO, "").failure.names_loss();
+        let losses =
+            [LOST_WRITE, LOST_WRITE_OF_WRITER, LOST_ELEMENT, LOST_TRANSACTION_WRITE, LOST_APPEND];
+        assert!(losses.into_iter().all(names_loss) && !names_loss(STALE_READ));
+    }
 
     #[test]
     fn a_cause_has_no_numbers_and_matches_the_wider_name() {

@@ -5,6 +5,7 @@ use super::workload::{Workload, WrongAnswer, final_answers};
 use schism::NodeId;
 use schism::history::{History, Operation, Outcome};
 use schism::spec::workload::{self, AnyWorkload, Op};
+use schism::verdict::LOST_ELEMENT;
 use schism_history::anomaly::{Finding, Names};
 use schism_history::eventual::{self, NO_SUM};
 
@@ -74,7 +75,7 @@ fn check(history: &History<AnyWorkload>, final_reads: &[usize]) -> Option<WrongA
         // The other operation is the request that was refused.
         "unexpected element" if anomaly.operations.len() > 1 => "a refused value was read",
         "unexpected element" => "a value was never sent",
-        "lost element" => "an acknowledged value is missing",
+        LOST_ELEMENT => "an acknowledged value is missing",
         "count too low" | "count too high" if shrinks => NO_SUM,
         "count too low" => "an acknowledged increment is missing",
         "count too high" => "the counter is too high",

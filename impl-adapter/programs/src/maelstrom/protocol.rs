@@ -5,7 +5,7 @@ use crate::output::cause_of_end;
 use schism::judge::Property;
 use schism::observation::Observation;
 use schism::secrets::{Secrets, without_digests};
-use schism::verdict::{Failure, Verdict, Violation};
+use schism::verdict::{Failure, NODE_EXIT, Verdict, Violation};
 use schism_linux_node::Defect;
 
 /// A violation of the protocol by a node.
@@ -30,7 +30,7 @@ impl ProtocolError {
 pub(super) struct FollowsProtocol;
 
 const PROPERTY: &str = "protocol";
-pub(super) const EXIT: &str = "a node ends by itself";
+pub(super) const EXIT: &str = NODE_EXIT;
 
 impl<W: Workload> Property<MaelstromNode<W>> for FollowsProtocol {
     fn name(&self) -> &str {

@@ -1,6 +1,7 @@
 //! Describes a program that has ended by itself, in the same words for both kinds of time.
 
 use crate::output::last_lines_of;
+use schism::verdict::NODE_EXIT;
 use schism_real_time::runner::program_watch::START_MARK;
 use schism_real_time::runner::state::Clause;
 use std::fmt::Display;
@@ -10,11 +11,8 @@ use std::time::Duration;
 /// time after its start.
 pub(super) const RECOVERY_TIME: Duration = Duration::from_secs(5);
 
-pub(super) const EXIT: Clause = Clause {
-    property: "no panic",
-    name: "a node ends by itself",
-    rule: "a node runs until a step ends it",
-};
+pub(super) const EXIT: Clause =
+    Clause { property: "no panic", name: NODE_EXIT, rule: "a node runs until a step ends it" };
 
 /// A sentence with the lines that say most about the end of a node's last life.
 pub(super) fn describe_output(node: impl Display, printed: &str) -> String {

@@ -5,7 +5,7 @@ use crate::sources::read_text;
 use crate::template::Template;
 use schism::secrets::{Secrets, is_secret_name, is_secret_setting, secret_parts};
 use schism::trace::{Detector, ProgramRemarks, Trace};
-use schism::verdict::FATAL_LINE;
+use schism::verdict::{FATAL_LINE, LOST_WRITE_OF_WRITER, NOT_HEALTHY};
 use schism::{Fact, Node};
 use std::io::Write;
 use std::path::Path;
@@ -73,10 +73,10 @@ impl Topology {
         let writers = Vec::from_iter((self.writers > 0).then(String::new));
         vec![
             detector("`fatal-log`", FATAL_LINE, patterns),
-            detector("`health`", "a node does not become healthy", health),
+            detector("`health`", NOT_HEALTHY, health),
             detector("`digest`", "the nodes hold different data", digests),
             detector("`list-members`", "the members disagree", members),
-            detector("`writers`", "lost acknowledged write of a writer", writers),
+            detector("`writers`", LOST_WRITE_OF_WRITER, writers),
         ]
     }
 

@@ -6,7 +6,7 @@ use crate::anomaly::{Finding, join_some};
 use crate::history::Outcome;
 use crate::spec::Spec;
 use crate::spec::workload::{AnyWorkload, Op, Ret};
-use crate::verdict::STALE_READ;
+use crate::verdict::{LOST_ELEMENT, STALE_READ};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 use std::ops::RangeInclusive;
@@ -197,7 +197,7 @@ pub(super) fn set(checker: &Checker<'_>, key: &str, indices: &[usize]) -> Findin
         elements.retain(|element| !found.contains(&element.value));
     }
     let is_lost = last_read == Some(read) && !elements.is_empty();
-    let name = if is_lost { "lost element" } else { STALE_READ };
+    let name = if is_lost { LOST_ELEMENT } else { STALE_READ };
     checker.violation(name, read, &text, &[witness])
 }
 
@@ -378,7 +378,7 @@ pub(super) fn queue(checker: &Checker<'_>, key: &str, indices: &[usize]) -> Find
         text +=
             &format!("; dequeues without an answer explain at most {} of them", unanswered.len());
     }
-    checker.violation("lost element", drain, &text, &[lost[0].1])
+    checker.violation(LOST_ELEMENT, drain, &text, &[lost[0].1])
 }
 
 /// Removes the first accesses that have this value, and returns them.

@@ -10,7 +10,7 @@ use crate::anomaly::{Finding, Names, join_some};
 use crate::history::{History, Operation, Outcome};
 use crate::numbers::format_count;
 use crate::spec::workload::{Access, AnyWorkload};
-use crate::verdict::STALE_READ;
+use crate::verdict::{LOST_APPEND, LOST_TRANSACTION_WRITE, STALE_READ};
 use std::collections::{BTreeMap, BTreeSet};
 
 const RULE: &str = "every acknowledged write is found after all faults, unless it was overwritten";
@@ -43,8 +43,8 @@ pub fn check_writes_kept(history: &History<AnyWorkload>, names: &dyn Names) -> F
         }
         let name = match lost {
             None => STALE_READ,
-            Some(_) if keys.is_list(write.key) => "lost append",
-            Some(_) => "lost write",
+            Some(_) if keys.is_list(write.key) => LOST_APPEND,
+            Some(_) => LOST_TRANSACTION_WRITE,
         };
         let mut anomaly = draft.finish(name, Vec::new()).anomaly;
         anomaly.rule = RULE;

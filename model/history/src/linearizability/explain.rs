@@ -13,7 +13,9 @@ use crate::sorting::sort_by_key;
 use crate::spec::access::{CounterAccess, Hinted};
 use crate::spec::{RegisterAccess, Spec};
 use crate::time::{Time, micros};
-use crate::verdict::{DIRTY_READ, Failure, LOST_WRITE, NODES_DIFFER, STALE_READ, Violation};
+use crate::verdict::{
+    DIRTY_READ, Failure, LOST_WRITE, NO_ORDER, NODES_DIFFER, STALE_READ, Violation,
+};
 use std::fmt::Display;
 
 /// The name of the property in verdicts.
@@ -44,7 +46,7 @@ pub(super) fn violation<S: Spec>(history: &History<S>, conflict: &Conflict<S::Re
         ConflictKind::RefusedWrite { write } => {
             ("read of a refused write", writer.refused_write(write))
         }
-        ConflictKind::NoOrder => ("no order explains", writer.no_order()),
+        ConflictKind::NoOrder => (NO_ORDER, writer.no_order()),
     };
     let headline = match (conflict.kind, conflict.expected_write) {
         (ConflictKind::LostWrite { .. }, Some(write)) => {

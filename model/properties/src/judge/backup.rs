@@ -6,7 +6,7 @@ use schism_history::history::{History, Moment, Operation, Outcome};
 use schism_history::id::{ClientId, RequestId};
 use schism_history::linearizability::{self, Finding};
 use schism_history::spec::Spec;
-use schism_history::verdict::{Failure, Verdict, Violation};
+use schism_history::verdict::{BACKUP_LACKS_WRITE, Failure, Verdict, Violation};
 use schism_recording::observation::Observation;
 use schism_recording::trace::BackupRecord;
 
@@ -116,7 +116,7 @@ impl RestoresBackups {
                  cluster, where {read} returned {answer}, but {why}.",
                 began.time, ended.time
             );
-            return fail("a backup lacks a write", headline, text, lost.into_iter().collect());
+            return fail(BACKUP_LACKS_WRITE, headline, text, lost.into_iter().collect());
         }
         self.judge_moments(history, backup, restored).unwrap_or_else(|| {
             let values = restored.iter().map(|(read, answer)| format!("{read}: {answer}"));

@@ -3,7 +3,7 @@
 use super::Property;
 use schism_core::node::Node;
 use schism_core::warning::WarningKind;
-use schism_history::verdict::{Failure, Verdict, Violation};
+use schism_history::verdict::{DENIED_WARNING, Failure, Verdict, Violation};
 use schism_recording::observation::Observation;
 
 /// The property that no run has a warning of one kind.
@@ -30,7 +30,7 @@ impl<N: Node> Property<N> for DeniedWarning {
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
         let mut warnings = observation.remarks.iter().flat_map(|remarks| &remarks.warnings);
         let Some(warning) = warnings.find(|it| it.kind == self.kind) else { return Verdict::Pass };
-        let failure = Failure { property: self.name.clone(), clause: "denied warning".to_owned() };
+        let failure = Failure { property: self.name.clone(), clause: DENIED_WARNING.to_owned() };
         let details: String = warning.details.iter().map(|line| format!("; {line}")).collect();
         Verdict::Fail(Violation {
             failure: failure.with_detail(&warning.cause),

@@ -6,7 +6,7 @@ use super::replication::describe_entry;
 use schism_core::fact::Fact;
 use schism_core::node::Node;
 use schism_history::id::NodeId;
-use schism_history::verdict::{Failure, Verdict, Violation};
+use schism_history::verdict::{Failure, NO_PANIC, TERMINATES, Verdict, Violation};
 use schism_recording::observation::Observation;
 use schism_recording::trace::{End, Panic};
 
@@ -18,9 +18,6 @@ pub struct NoPanic;
 /// The property that each event causes a bounded amount of work, and that the run comes to an end.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Terminates;
-
-const NO_PANIC: &str = "no panic";
-const TERMINATES: &str = "terminates";
 
 impl<N: Node> Property<N> for NoPanic {
     fn name(&self) -> &str {

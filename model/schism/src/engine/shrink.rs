@@ -627,7 +627,7 @@ fn short_settle(engine: &Engine, start: &ShrinkStart, trace: &Trace<AnyNode>) ->
     let claimed = engine.subject.availability.as_ref().map_or(Duration::ZERO, |it| it.within);
     let needed = SHORT_SETTLE_MIN.max(failover * SHORT_SETTLE_FAILOVERS).max(claimed);
     // A write that is lost needs no time to recover.
-    let short = match start.failure.clause.starts_with("lost ") {
+    let short = match start.failure.names_loss() {
         true => needed,
         false => needed.max(settle / VIRTUAL_SETTLE_PARTS),
     };

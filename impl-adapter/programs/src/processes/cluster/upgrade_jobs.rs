@@ -8,6 +8,7 @@ use crate::processes::system::Role;
 use schism::NodeId;
 use schism::any_node::AnyNode;
 use schism::trace::EventKind;
+use schism::verdict::UPGRADE_JOB_FAILS;
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::state::Clause;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use tokio::time::Instant;
 
 const JOB_FAILS: Clause = Clause {
     property: "converges",
-    name: "a job fails at an upgrade",
+    name: UPGRADE_JOB_FAILS,
     rule: "after all faults have ended, each job of an upgrade succeeds",
 };
 

@@ -13,6 +13,7 @@ use schism::history::Outcome;
 use schism::spec::kv::Answer;
 use schism::spec::kv_delete::{Delete, Get, Put, PutGetDelete};
 use schism::trace::EventKind;
+use schism::verdict::LOST_WRITE_OF_WRITER;
 use schism::{NodeId, Spec, Time};
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::quiesce::{PROBE_PAUSE, run_for};
@@ -37,7 +38,7 @@ const SIMULATED_INTERVAL: Duration = Duration::from_millis(1);
 
 const LOST_WRITE: Clause = Clause {
     property: "keeps writes",
-    name: "lost acknowledged write of a writer",
+    name: LOST_WRITE_OF_WRITER,
     rule: "an acknowledged write is still there after all faults have ended",
 };
 

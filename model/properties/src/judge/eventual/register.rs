@@ -12,11 +12,9 @@ use super::{answer, violation};
 use schism_history::history::{Operation, Outcome};
 use schism_history::spec::access::Hinted;
 use schism_history::spec::{RegisterAccess, Spec};
-use schism_history::verdict::Violation;
+use schism_history::verdict::{LOST_WRITE, Violation};
 use schism_recording::trace::LifeChange;
 use std::collections::BTreeMap;
-
-const LOST_WRITE: &str = "lost acknowledged write";
 
 /// The content of a register; `None` if it is empty.
 type Value = Option<u64>;
