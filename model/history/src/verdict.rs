@@ -186,10 +186,14 @@ struct Name<'a> {
 }
 
 impl<'a> Name<'a> {
+    /// Treats the whole clause as the wide clause.
+    fn unparsed(Failure { property, clause }: &'a Failure) -> Name<'a> {
+        Name { property, wide_clause: clause, cause: None, detail: None, scope: None }
+    }
+
     /// Takes the parts from the end of the clause. Text that only looks like a part stays in the wide clause.
-    fn parse(Failure { property, clause }: &'a Failure) -> Name<'a> {
-        let mut name =
-            Name { property, wide_clause: clause, cause: None, detail: None, scope: None };
+    fn parse(failure: &'a Failure) -> Name<'a> {
+        let mut name = Name::unparsed(failure);
         if let Some((rest, scope)) = name.split_scope() {
             (name.wide_clause, name.scope) = (rest, Some(scope));
         }
@@ -395,7 +399,7 @@ impl Failure {
     pub fn with_cause(self, message: &str) -> Failure {
         match &*message_pattern(message) {
             "" => self,
-            cause => Name { cause: Some(cause), ..self.name() }.to_failure(),
+            cause => Name { cause: Some(cause), ..Name::unparsed(&self) }.to_failure(),
         }
     }
 

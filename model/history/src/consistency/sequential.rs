@@ -230,12 +230,14 @@ fn is_explained<S: Spec>(search: &mut SequentialSearch<'_, S>, budget: &mut u64)
         }
         let order = if next == usize::MAX { Vec::new() } else { search.candidates() };
         let looked_at = search.sessions.len() + search.open.len() + search.object.len();
+        let before = *budget;
         *budget = budget.saturating_sub(looked_at as u64 / COMPARISONS_PER_STEP);
         let chosen = (next..order.len()).find(|at| {
             *budget = budget.saturating_sub(1);
             let (next, effect) = order[*at];
             search.step(next, effect)
         });
+        crate::allowance::count(before - *budget);
         if *budget == 0 {
             return None;
         }

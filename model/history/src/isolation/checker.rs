@@ -19,6 +19,8 @@ const QUICK_STEPS: (usize, usize) = (1 << 20, 32);
 const SPARE_STEPS: (usize, usize) = (1 << 21, 24);
 /// The cost of building a graph, for each transaction, read and write.
 const GRAPH_STEPS: usize = 12;
+/// This number of steps takes about as long as one step of the search for a linearization.
+const STEPS_PER_ORDER_STEP: usize = 16;
 /// Number of steps between two reports of progress.
 const PROGRESS_STEPS: usize = 1 << 22;
 
@@ -48,8 +50,9 @@ impl<'a> Budget<'a> {
 
     /// Counts steps, and returns whether the current attempt may go on.
     pub(super) fn spend(&mut self, steps: usize) -> bool {
-        let reports = self.used / PROGRESS_STEPS;
+        let (reports, counted) = (self.used / PROGRESS_STEPS, self.used / STEPS_PER_ORDER_STEP);
         self.used += steps;
+        crate::allowance::count((self.used / STEPS_PER_ORDER_STEP - counted) as u64);
         if let Some(progress) = self.progress.filter(|_| self.used / PROGRESS_STEPS > reports) {
             progress(self.used.min(self.total) as u64, self.total as u64);
         }

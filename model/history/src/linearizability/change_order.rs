@@ -44,7 +44,10 @@ pub(super) fn decide<S: Spec>(
     let fillers = if shown.explain_all_answers {
         order.fill_gaps()
     } else {
-        order.search_gap_fillers(budget)
+        let before = *budget;
+        let fillers = order.search_gap_fillers(budget);
+        crate::allowance::count(before - *budget);
+        fillers
     };
     Some(match fillers {
         Ok(None) => PartDecision::from_decision(Decision::Refuted),

@@ -48,7 +48,9 @@ pub(super) fn find_order<S: Spec>(
         }
         None => counter::find_order(&counter_effects(part)?, spans, limit),
     };
-    *budget = budget.saturating_sub(walked.work.saturating_sub(free) / WORK_PER_STEP);
+    let steps = walked.work.saturating_sub(free) / WORK_PER_STEP;
+    crate::allowance::count(steps);
+    *budget = budget.saturating_sub(steps);
     walked.order.filter(|order| explains(part, order))
 }
 

@@ -63,6 +63,9 @@ pub use concurrent::{Concurrent, ModelState, Reply, Responses};
 
 use super::cargo_test::report_schedule;
 use super::{Check, RunVerdict, ScheduleOf, Subject};
+use crate::engine::execute::Engine;
+use crate::engine::execute::schedule_files::{digest_name, write_schedule};
+use crate::engine::settings::running_test;
 use proptest::prelude::{BoxedStrategy, Strategy, any};
 use proptest::test_runner::Config;
 use proptest_state_machine::{ReferenceStateMachine, StateMachineTest};
@@ -73,7 +76,7 @@ use schism_history::seed::{Draws, Seed};
 use schism_history::spec::Spec;
 use schism_history::verdict::Failure;
 use schism_recording::observation::observe;
-use schism_search::any_node::erase;
+use schism_search::any_node::{AnyOp, erase};
 use schism_search::counterexample::NEVER_REACHED;
 use schism_search::generate::{Shape, generate, random_node};
 use schism_simulator::Op;
@@ -137,6 +140,19 @@ fn with_state<T: 'static, R>(use_state: impl FnOnce(&mut TestState) -> R) -> R {
 /// Fails a case. This skips the panic hook, which would print the message for each candidate of proptest's shrinker.
 fn fail(message: String) -> ! {
     std::panic::resume_unwind(Box::new(message))
+}
+
+/// Writes a failing schedule to a file, and then shrinks and explains it. proptest saves its seed only after that.
+fn save_and_report(mut engine: Engine, schedule: Schedule<AnyOp>) -> Option<String> {
+    if engine.subject.name.is_empty() {
+        engine.subject.name = running_test().unwrap_or_default();
+    }
+    engine.subject.is_test = true;
+    let text = schedule.to_string();
+    // Ignore errors: the report has the shrunk schedule, and must not be lost for the sake of this file.
+    let _ =
+        write_schedule(&engine.subject, &engine.settings, ("unshrunk", &digest_name(&text)), &text);
+    report_schedule(engine, schedule)
 }
 
 /// The system under test: a cluster, and the schedule so far.
@@ -207,7 +223,7 @@ impl<T: StateMachineTarget> StateMachineTest for StateMachineAdapter<T> {
                 let known =
                     with_state::<T, _>(|state| state.reports.get(&violation.failure).cloned());
                 let erased = || erase::<SpecOf<T>>().schedule(schedule);
-                let report = known.or_else(|| report_schedule(T::check().engine(), erased()));
+                let report = known.or_else(|| save_and_report(T::check().engine(), erased()));
                 let report =
                     report.unwrap_or_else(|| format!("{}\n{schedule}", violation.explanation));
                 let message = format!("{}\n\n{report}\n", violation.failure);

@@ -16,10 +16,11 @@ use super::subject::{RunVerdict, Subject};
 use schism_core::campaign::without_cancelling;
 use schism_core::node::Node;
 use schism_core::schedule::Schedule;
+use schism_history::allowance::try_within_steps;
 use schism_history::error::Error;
 use schism_history::seed::Seed;
 use schism_history::verdict::{Failure, LIVELOCK, Violation};
-use schism_recording::trace::{Recording, Trace};
+use schism_recording::trace::{Digest, Recording, Trace};
 use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
 use schism_search::generate::timeouts::Timeouts;
 use schism_search::saved_failure::SavedFailure;
@@ -27,6 +28,9 @@ use schism_search::small_cases::Enumeration;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
+
+/// A history is *hard* if judging it takes this number of steps, which is about a second.
+pub(crate) const HARD_JUDGING_STEPS: u64 = 1 << 19;
 
 /// A check without the type of its nodes. Most of its methods are documented at those of
 /// [`Check`](crate::check::Check) and [`Cases`](crate::check::Cases) with the same names.
@@ -60,6 +64,8 @@ type FailingRun = (Schedule<AnyOp>, Violation, Trace<External<AnySpec>>);
 pub(crate) struct CandidateRun {
     trace: Trace<External<AnySpec>>,
     verdict: RunVerdict,
+    /// False if judging it took too many steps.
+    pub is_judged: bool,
     work: Work,
 }
 
@@ -88,6 +94,8 @@ where
 pub(crate) struct KeptRuns {
     /// The latest first.
     failing: VecDeque<FailingRun>,
+    /// The failing schedules with a [hard](HARD_JUDGING_STEPS) history, each with the digest of its run.
+    hard_failures: Vec<(Schedule<AnyOp>, Digest, Violation)>,
     /// A digest of each schedule, with a failure that it has not shown.
     pub(crate) passing: BTreeSet<u64>,
     /// Those of them that had another failure.
@@ -243,8 +251,44 @@ impl Engine {
     ) -> (Trace<AnyNode>, RunVerdict) {
         match self.kept_failure(schedule, failure) {
             Some((violation, trace)) => (trace, RunVerdict::Broken(violation)),
-            None => self.subject.run_and_judge(schedule),
+            None => self.recall_verdict_or_judge(schedule),
         }
+    }
+
+    /// Keeps the verdict of a failing run if `work` shows that its history is hard, so that it is judged only once.
+    pub(crate) fn keep_hard_failure(
+        &self,
+        (schedule, trace): (&Schedule<AnyOp>, &Trace<AnyNode>),
+        violation: &Violation,
+        work: Work,
+    ) {
+        if work.judging_steps >= HARD_JUDGING_STEPS && self.capabilities().repeats {
+            self.kept_runs().hard_failures.push((
+                schedule.clone(),
+                trace.digest,
+                violation.clone(),
+            ));
+        }
+    }
+
+    /// Runs a schedule, and judges the run unless [`Engine::keep_hard_failure`] has its verdict.
+    pub(crate) fn recall_verdict_or_judge(
+        &self,
+        schedule: &Schedule<AnyOp>,
+    ) -> (Trace<AnyNode>, RunVerdict) {
+        let kept = self.kept_runs().hard_failures.iter().find(|(it, ..)| it == schedule).cloned();
+        if let Some((_, digest, violation)) = kept {
+            let trace = self.subject.run(schedule, self.subject.fast_recording());
+            if trace.digest == digest {
+                return (trace, RunVerdict::Broken(violation));
+            }
+        }
+        let ((trace, verdict), work) = Work::measure(|| self.subject.run_and_judge(schedule));
+        work.count();
+        if let RunVerdict::Broken(violation) = &verdict {
+            self.keep_hard_failure((schedule, &trace), violation, work);
+        }
+        (trace, verdict)
     }
 
     /// Runs a schedule that is to be reported if it has this failure, and keeps the result if that was costly.
@@ -253,24 +297,31 @@ impl Engine {
         schedule: &Schedule<AnyOp>,
         failure: &Failure,
     ) -> (Trace<AnyNode>, RunVerdict) {
-        self.adopt_run(schedule, failure, self.try_candidate(schedule, failure))
+        self.adopt_run(schedule, failure, self.try_candidate(schedule, failure, u64::MAX))
     }
 
-    /// The part of [`Engine::run_candidate`] that changes nothing, so that any thread can do it ahead of time.
+    /// The part of [`Engine::run_candidate`] that changes nothing, so that any thread can do it ahead of time. The run
+    /// has no verdict if judging it takes `steps_max` steps.
     pub(crate) fn try_candidate(
         &self,
         schedule: &Schedule<AnyOp>,
         failure: &Failure,
+        steps_max: u64,
     ) -> CandidateRun {
         let is_costly = self.policy().has_costly_programs;
-        let (mut run, work) = Work::measure(|| match is_costly {
-            true => self.run_unless_flooded(schedule),
-            false => self.subject.run_and_judge(schedule),
+        let ((mut run, is_judged), work) = Work::measure(|| {
+            try_within_steps(steps_max, || match is_costly {
+                true => self.run_unless_flooded(schedule),
+                false => self.subject.run_and_judge(schedule),
+            })
         });
+        if !is_judged {
+            run.1 = RunVerdict::Unknown("it took too many steps to judge".to_owned());
+        }
         if is_costly && has_failure(&run.1, failure) {
             (run, _) = Work::measure(|| self.run_recorded(schedule));
         }
-        CandidateRun { trace: without_views(run.0), verdict: run.1, work }
+        CandidateRun { trace: without_views(run.0), verdict: run.1, is_judged, work }
     }
 
     /// Counts the work of a candidate's run, and keeps its result.
@@ -282,6 +333,9 @@ impl Engine {
     ) -> (Trace<AnyNode>, RunVerdict) {
         run.work.count();
         let (trace, verdict) = (without_views(run.trace), run.verdict);
+        if let RunVerdict::Broken(found) = &verdict {
+            self.keep_hard_failure((schedule, &trace), found, run.work);
+        }
         match &verdict {
             _ if !self.policy().has_costly_programs => {}
             RunVerdict::Broken(found) if found.failure == *failure => {

@@ -16,7 +16,7 @@ use super::execute::time_limits::{
 use super::execute::{Engine, OnFailure, has_failure};
 use super::settings::Settings;
 use super::shrink::{CaseSchedules, shrink_failure, shrink_hunt_failure};
-use super::subject::clock::{Deadline, Stopwatch};
+use super::subject::clock::{Deadline, Stopwatch, Work};
 use super::subject::hunt_result::{Finding, HuntResult};
 use super::subject::{RunVerdict, Subject};
 use super::trials::cases::{case_in_slot, set_up_seed, settle_of_cases, shared_startup};
@@ -300,8 +300,8 @@ pub(crate) fn continue_hunt(
     let mut unmarked = engine.clone();
     unmarked.subject.known_failures.retain(|known| namesakes.iter().all(|it| it.failure != *known));
     unmarked.subject.other_bugs.clone_from(&namesakes);
-    let shorter =
-        (stop == Stop::Failure).then(|| shorter_case(&unmarked, search, position, &schedule));
+    let shorter = (stop == Stop::Failure)
+        .then(|| shorter_case(&unmarked, search, position, &schedule, on_failure));
     let (slot, schedule) = shorter.flatten().unwrap_or((slot, schedule));
     let case_schedule = |number: u64| match slot {
         // Later cases could show one of the other bugs.
@@ -356,18 +356,24 @@ fn record_shrunk(search: &Search, position: u64, found: &Counterexample<AnyOp>) 
 }
 
 /// A much shorter case with the same costly failure as the `first` one. It is a better start for shrinking.
+/// `on_failure` gets the first one before the other runs.
 fn shorter_case(
     engine: &Engine,
     search: &Search,
     position: u64,
     first: &Schedule<AnyOp>,
+    on_failure: OnFailure<'_>,
 ) -> Option<(Slot, Schedule<AnyOp>)> {
     let (failure, slot, schedule) = search.state().failures.shortest_case(position)?;
+    if !engine.policy().has_costly_programs || schedule.steps.len() * 3 >= first.steps.len() * 2 {
+        return None;
+    }
+    if let (_, RunVerdict::Broken(violation)) = engine.run_for_report(first) {
+        on_failure(first, &violation);
+    }
     let _scope = cancel_late_reruns(engine);
-    let is_better = engine.policy().has_costly_programs
-        && schedule.steps.len() * 3 < first.steps.len() * 2
-        && !campaign::is_cancelled()
-        && has_failure(&engine.run_and_keep(&schedule).1, &failure);
+    let is_better =
+        !campaign::is_cancelled() && has_failure(&engine.run_and_keep(&schedule).1, &failure);
     is_better.then_some((slot, schedule))
 }
 
@@ -607,7 +613,9 @@ fn run_and_count(
     worker: &mut WorkerResults,
 ) -> Option<CaseRun> {
     let recording = Recording { fault_timeline: true, ..engine.subject.fast_recording() };
-    let (shorter, trace, verdict) = run_within_claim(engine, schedule, recording);
+    let ((shorter, trace, verdict), work) =
+        Work::measure(|| run_within_claim(engine, schedule, recording));
+    work.count();
     let schedule = shorter.as_ref().unwrap_or(schedule);
     if matches!(verdict, RunVerdict::Unknown(_)) && campaign::is_cancelled() {
         return None;
@@ -619,6 +627,11 @@ fn run_and_count(
             false => !engine.subject.is_known(&run.failure),
         };
     let has_failed = failures.iter().any(is_new);
+    if let RunVerdict::Broken(violation) = &verdict
+        && failures.first().is_some_and(is_new)
+    {
+        engine.keep_hard_failure((schedule, &trace), violation, work);
+    }
     worker.cut_short +=
         u64::from(!failures.is_empty() && !matches!(trace.end, End::Settled { .. }));
     let stop = count_case(engine, (schedule, &trace, verdict), (number, has_failed), worker);

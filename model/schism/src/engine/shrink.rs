@@ -8,9 +8,11 @@
 //! unless a stale read turns out to be a lost write.
 //! Among the smallest results, the one that fails under the most seeds wins.
 //!
-//! The limits in this module count schedules and runs, never time. So a hunt reports the same
+//! The limits in this module count schedules, runs and work, never time. So a hunt reports the same
 //! counterexample on any machine and for any number of threads, unless the user limits the time.
 
+#[cfg(all(test, feature = "serde"))]
+mod budget_tests;
 pub(crate) mod confidence;
 pub(crate) mod generalise;
 mod minimise;
@@ -176,9 +178,9 @@ fn failing_cases(
     if following == 0 || engine.capabilities().is_real_time {
         // More cases would take too long. The runner may have kept the run that failed.
         let schedule = case_schedule(first);
-        let violation = find_violation(engine, &schedule);
-        let start = |found: Violation| ShrinkStart::new(schedule, found.failure, first);
-        return violation.map(start).into_iter().collect();
+        let Some(violation) = find_violation(engine, &schedule) else { return Vec::new() };
+        on_failure(&schedule, &violation);
+        return vec![ShrinkStart::new(schedule, violation.failure, first)];
     }
     let settings = &engine.settings;
     let last = settings.effort.cases.clamp(first + 1, first + following);
@@ -193,8 +195,10 @@ fn failing_cases(
             break;
         }
         let schedule = case_schedule(case);
-        let steps = if failing.is_empty() { u64::MAX } else { JUDGING_STEPS_MAX };
-        let judged = within_steps(steps, || engine.subject.run_and_judge(&schedule));
+        let judged = match failing.is_empty() {
+            true => Some(engine.recall_verdict_or_judge(&schedule)),
+            false => within_steps(JUDGING_STEPS_MAX, || engine.subject.run_and_judge(&schedule)),
+        };
         reruns.count();
         let Some((trace, verdict)) = judged else {
             hard_cases += 1;
@@ -218,14 +222,15 @@ fn failing_cases(
 }
 
 /// Shrinks a failing schedule, and tests how reliable the result is. Returns `None` if it does
-/// not fail.
+/// not fail. `on_failure` gets the schedule before any other one runs.
 pub(crate) fn shrink_failure(
     engine: &Engine,
     schedule: Schedule<AnyOp>,
     cost: &Cost,
     on_failure: OnFailure<'_>,
 ) -> Option<Counterexample<AnyOp>> {
-    let failure = find_violation(engine, &schedule)?.failure;
+    let violation = find_violation(engine, &schedule)?;
+    on_failure(&schedule, &violation);
     if engine.policy().has_costly_programs {
         let passing = passing_candidates(
             &engine.subject,
@@ -236,7 +241,7 @@ pub(crate) fn shrink_failure(
         engine.kept_runs().passing.extend(passing.into_iter().flatten());
     }
     let mut search = ShrinkSearch::new(engine);
-    search.starts.push_back(ShrinkStart::new(schedule, failure, 0));
+    search.starts.push_back(ShrinkStart::new(schedule, violation.failure, 0));
     search.run(cost, on_failure)
 }
 

@@ -25,7 +25,7 @@ pub(crate) fn find_violation(engine: &Engine, schedule: &Schedule<AnyOp>) -> Opt
         return Some(violation);
     }
     let runs = if engine.capabilities().repeats { 1 } else { FREQUENCY_RUNS };
-    (0..runs).find_map(|_| match engine.subject.run_and_judge(schedule).1 {
+    (0..runs).find_map(|_| match engine.recall_verdict_or_judge(schedule).1 {
         RunVerdict::Broken(violation) => Some(violation),
         _ => None,
     })

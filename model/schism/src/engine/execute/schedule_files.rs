@@ -2,6 +2,7 @@
 
 use crate::engine::settings::Settings;
 use crate::engine::subject::{Subject, work_folder};
+use schism_history::seed::Seed;
 use schism_search::any_node::AnyNode;
 use std::fs;
 use std::path::PathBuf;
@@ -21,6 +22,11 @@ pub(crate) fn file_of_schedule(
 ) -> String {
     let target = subject.name.clone() + &node_arguments(settings);
     format!("# target {target}\n{}{schedule}", subject.conditions())
+}
+
+/// A file name that depends only on the text of a schedule.
+pub(crate) fn digest_name(schedule: &str) -> String {
+    format!("{:08x}", Seed(0).fork_by_hash(schedule).0 >> 32)
 }
 
 /// Writes a schedule to `FOLDER/NAME.schedule`. Returns its path, and the label and the text of a line for the report.

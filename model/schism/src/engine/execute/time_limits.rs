@@ -1,19 +1,18 @@
 //! Limits the time of each case, and of the reruns that follow a failure. Slow phases show their progress.
 
 use super::Engine;
-use super::schedule_files::write_schedule;
+use super::schedule_files::{digest_name, write_schedule};
 use crate::engine::settings::Settings;
 use crate::engine::subject::Subject;
 use crate::engine::subject::clock::{BudgetClock, Deadline, Stopwatch};
 use crate::engine::subject::running::RunningSchedules;
 use schism_core::campaign::{self, CancelScope, Effort, NextCase, Stuck, TimeLimit};
 use schism_history::error::Error;
-use schism_history::seed::Seed;
 use schism_report::explain::format_count;
 use schism_search::any_node::AnyNode;
 use std::time::Duration;
 
-/// The time for each kind of rerun after shrinking, if the time for shrinking is limited.
+/// The time for each kind of rerun after shrinking, unless the user has removed the limit of shrinking.
 const RERUN_TIME_MAX: Duration = Duration::from_secs(20);
 /// For a quick report, each kind gets one part in this many of what shrinking took, but at least this time.
 const QUICK_RERUN_PARTS: u32 = 10;
@@ -75,7 +74,7 @@ pub(crate) fn run_in_order<W: Send + 'static>(
         let (number, schedule) = describe(case);
         let error = stuck_error(settings, number, stuck);
         let Some(schedule) = schedule else { return error };
-        let name = format!("{:08x}", Seed(0).fork_by_hash(&schedule).0 >> 32);
+        let name = digest_name(&schedule);
         let (_, (label, text)) = write_schedule(subject, settings, ("timeouts", &name), &schedule);
         Error::new(format!("{error}\n  {label:<9} {text}"))
     };
@@ -146,7 +145,7 @@ fn stuck_error(settings: &Settings, number: u64, stuck: &Stuck) -> Error {
 
 /// How long each kind of rerun may take after shrinking, if that is limited.
 fn rerun_time_max(engine: &Engine) -> Option<Duration> {
-    let shrink_time = shrink_time_max(&engine.subject, &engine.settings)?;
+    let shrink_time = shrink_limit(engine)?;
     if !engine.capabilities().starts_programs {
         return Some(RERUN_TIME_MAX);
     }
@@ -191,7 +190,7 @@ pub(crate) fn begin_reruns(engine: &Engine, purpose: &'static str) -> Reruns {
 /// Begins the runs that shrink a failure.
 pub(crate) fn begin_shrinking(engine: &Engine) -> Reruns {
     let mut reruns = begin_reruns(engine, "shrink the schedule");
-    let limit = shrink_time_max(&engine.subject, &engine.settings);
+    let limit = shrink_limit(engine);
     reruns.time_max = limit.map(|limit| engine.shrink_share.unwrap_or(limit).min(limit));
     if engine.policy().has_costly_programs {
         reruns.clock = *engine.shrink_clock.get_or_init(|| reruns.clock);
@@ -310,7 +309,13 @@ impl Reruns {
     }
 }
 
-/// How long shrinking may take, if that is limited; see also [`counts_work`].
+/// How long shrinking may take; see also [`counts_work`]. `None` only if the user has removed the limit.
+fn shrink_limit(engine: &Engine) -> Option<Duration> {
+    let limit = engine.settings.shrink_time_max.unwrap_or_else(|| engine.policy().shrink_limit());
+    (limit != Duration::MAX).then_some(limit)
+}
+
+/// The [`shrink_limit`], if the user has set it, or if runs are so slow that shrinking often reaches it.
 pub(crate) fn shrink_time_max(subject: &Subject<AnyNode>, settings: &Settings) -> Option<Duration> {
     let limit = settings.shrink_time_max.or(subject.policy().shrink_time_max);
     limit.filter(|limit| *limit != Duration::MAX)

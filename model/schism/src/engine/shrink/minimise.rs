@@ -5,7 +5,7 @@
 
 use crate::engine::execute::repeats::{failure_rate, run_and_judge_repeatedly};
 use crate::engine::execute::time_limits::{Reruns, begin_shrinking};
-use crate::engine::execute::{CandidateRun, Engine, OnFailure};
+use crate::engine::execute::{CandidateRun, Engine, HARD_JUDGING_STEPS, OnFailure};
 use crate::engine::settings::Settings;
 use crate::engine::subject::RunVerdict;
 use schism_core::availability::AVAILABLE;
@@ -23,7 +23,7 @@ use std::ops::ControlFlow;
 pub(super) struct ShrinkResult {
     pub schedule: Schedule<AnyOp>,
     pub failure: Failure,
-    /// Whether the shrinker ran out of candidates before a limit was reached.
+    /// Whether the shrinker ran out of candidates before a limit was reached, and has given up none of the last ones.
     pub finished: bool,
 }
 
@@ -50,7 +50,7 @@ impl<'a> Budget<'a> {
         self.reruns.count();
     }
 
-    /// Whether one of the user's limits is reached or a stop was requested.
+    /// Whether one of the limits is reached or a stop was requested.
     pub(super) fn is_spent(&self) -> bool {
         let settings = self.settings;
         settings.stop.is_requested()
@@ -75,7 +75,8 @@ impl<'a> Budget<'a> {
             let (engine, failure) = (engine.clone(), failure.clone());
             threads.submit(move || {
                 let is_new = !engine.has_passed(&candidate, &failure);
-                match is_new.then(|| engine.try_candidate(&candidate, &failure)) {
+                match is_new.then(|| engine.try_candidate(&candidate, &failure, HARD_JUDGING_STEPS))
+                {
                     Some(run) if run.has_failure(&failure) => ControlFlow::Break(Some(run)),
                     run => ControlFlow::Continue(run),
                 }
@@ -90,7 +91,8 @@ impl<'a> Budget<'a> {
 }
 
 /// Searches for the smallest schedule with this failure, in at most `runs_max` runs. `on_smaller`
-/// receives each smaller schedule.
+/// receives each smaller schedule. A candidate with a hard history is given up, since a few of them would use up the
+/// budget.
 pub(super) fn minimise(
     engine: &Engine,
     mut shrinker: Shrinker<AnyOp>,
@@ -112,6 +114,7 @@ pub(super) fn minimise(
     };
     let mut ahead = look_ahead(&shrinker, trace);
     let last = budget.runs.saturating_add(runs_max);
+    let mut has_given_up = false;
     while shrinker.candidate().is_some() && !budget.is_spent() && budget.runs < last {
         let candidate = shrinker.current();
         let early_run = ahead.as_mut().and_then(|ahead| budget.run_ahead(engine, ahead, failure));
@@ -122,7 +125,9 @@ pub(super) fn minimise(
         let (trace, verdict) = if let Some(rate) = rate {
             run_and_judge_repeatedly(subject, settings, candidate, failure, rate, &mut budget.runs)
         } else {
-            let run = early_run.unwrap_or_else(|| engine.try_candidate(candidate, failure));
+            let run = early_run
+                .unwrap_or_else(|| engine.try_candidate(candidate, failure, HARD_JUDGING_STEPS));
+            has_given_up |= !run.is_judged;
             budget.count_run();
             engine.adopt_run(candidate, failure, run)
         };
@@ -130,6 +135,7 @@ pub(super) fn minimise(
         match verdict {
             RunVerdict::Broken(violation) if violation.failure == *failure => {
                 shrinker.answer(true);
+                has_given_up = false;
                 shrinker.record_run(&trace.noise_faults, &trace.steps);
                 shrinker.record_failure(failure_steps(shrinker.best(), &trace, &violation));
                 budget.cancel_runs();
@@ -142,7 +148,7 @@ pub(super) fn minimise(
         }
     }
     budget.cancel_runs();
-    let (schedule, finished) = (shrinker.best().clone(), shrinker.is_finished());
+    let (schedule, finished) = (shrinker.best().clone(), shrinker.is_finished() && !has_given_up);
     ShrinkResult { schedule, failure: failure.clone(), finished }
 }
 

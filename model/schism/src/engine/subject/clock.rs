@@ -1,9 +1,10 @@
 //! Clocks for real time, CPU time and simulated work, used for budgets and reported durations. Runs
 //! never depend on them.
 
-use super::policy::Policy;
+use super::policy::{Policy, work_of_judging};
 use cpu_time::ThreadTime;
 use schism_core::node::Node;
+use schism_history::allowance::drain_step_count;
 use schism_recording::trace::Trace;
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -66,48 +67,62 @@ impl Deadline {
     }
 }
 
-/// The amount of simulation in some runs.
+/// The amount of simulating and judging in some runs.
 #[derive(Clone, Copy)]
 pub(crate) struct Work {
     runs: u64,
     events: u64,
     /// Number of times that a node started after the setup.
     starts: u64,
+    /// Number of steps that the checkers of histories took.
+    pub judging_steps: u64,
 }
 
 thread_local! {
-    /// The work of this thread so far.
+    /// The work of this thread, up to the last call of [`Work::so_far`].
     static WORK: Cell<Work> = const { Cell::new(Work::NONE) };
 }
 
 impl Work {
-    const NONE: Work = Work { runs: 0, events: 0, starts: 0 };
+    const NONE: Work = Work { runs: 0, events: 0, starts: 0, judging_steps: 0 };
+
+    /// The work of this thread so far.
+    fn so_far() -> Work {
+        Work { judging_steps: drain_step_count(), ..Work::NONE }.count();
+        WORK.get()
+    }
 
     pub(crate) fn of_run<N: Node>(trace: &Trace<N>) -> Work {
         let starts =
             trace.remarks.life_changes.iter().filter(|it| it.down.is_none() && it.incarnation > 0);
-        Work { runs: 1, events: trace.counts.events, starts: starts.count() as u64 }
+        Work { runs: 1, events: trace.counts.events, starts: starts.count() as u64, ..Work::NONE }
     }
 
     /// Returns the work of `runs`, instead of adding it to that of this thread.
     pub(crate) fn measure<T>(runs: impl FnOnce() -> T) -> (T, Work) {
-        let before = WORK.replace(Work::NONE);
-        (runs(), WORK.replace(before))
+        let before = Work::so_far();
+        WORK.set(Work::NONE);
+        let measured = (runs(), Work::so_far());
+        WORK.set(before);
+        measured
     }
 
     /// Adds it to the work of this thread.
     pub(crate) fn count(self) {
-        let Work { runs, events, starts } = WORK.get();
+        let Work { runs, events, starts, judging_steps } = WORK.get();
         WORK.set(Work {
             runs: runs + self.runs,
             events: events + self.events,
             starts: starts + self.starts,
+            judging_steps: judging_steps + self.judging_steps,
         });
     }
 
     /// About how long it takes on an idle machine.
     pub(crate) fn time(self, policy: Policy) -> Duration {
-        policy.work(self.runs, self.events) + policy.work_of_starts(self.starts)
+        policy.work(self.runs, self.events)
+            + policy.work_of_starts(self.starts)
+            + work_of_judging(self.judging_steps)
     }
 }
 
@@ -128,14 +143,14 @@ pub(crate) enum BudgetClock {
 
 impl BudgetClock {
     pub(crate) fn of_work(policy: Policy) -> BudgetClock {
-        BudgetClock::Work(policy, WORK.get())
+        BudgetClock::Work(policy, Work::so_far())
     }
 
     pub(crate) fn elapsed(&self) -> Duration {
         match self {
             BudgetClock::Real(clock) => clock.elapsed(),
             BudgetClock::Work(policy, start) => {
-                WORK.get().time(*policy).saturating_sub(start.time(*policy))
+                Work::so_far().time(*policy).saturating_sub(start.time(*policy))
             }
         }
     }
@@ -164,7 +179,7 @@ mod tests {
         let mut programs = Capabilities::simulated();
         (programs.starts_programs, programs.run_cost) = (true, Duration::from_millis(400));
         let clock = BudgetClock::of_work(Policy::of(&programs));
-        let ((), work) = Work::measure(|| Work { runs: 1, events: 0, starts: 2 }.count());
+        let ((), work) = Work::measure(|| Work { runs: 1, starts: 2, ..Work::NONE }.count());
         assert_eq!(clock.elapsed(), Duration::ZERO);
         work.count();
         assert_eq!(clock.elapsed(), Duration::from_millis(300));

@@ -14,8 +14,8 @@ const CASES_MIN: u64 = 10;
 const RATE_TIME: Duration = Duration::from_secs(20);
 const RATE_RUNS_MIN: u64 = 2;
 const RATE_RUNS_MAX: u64 = 10;
-/// How long shrinking may take if runs are slow or differ from each other. In the simulator, this limit and the next
-/// ones count [`Policy::work`].
+/// How long shrinking may take. In the simulator, this limit and the next ones count [`Policy::work`] and
+/// [`work_of_judging`].
 const SHRINK_TIME_MAX: Duration = Duration::from_secs(60);
 /// The same for programs in virtual time. A run of a large server takes seconds.
 const PROGRAMS_SHRINK_TIME_MAX: Duration = Duration::from_secs(180);
@@ -64,8 +64,8 @@ pub(crate) struct Policy {
     pub has_hidden_timeouts: bool,
     /// Maximum number of runs that look for the difference between two traces.
     pub difference_runs_max: usize,
-    /// How long shrinking may take, if the user names no time. Cheap runs that repeat have only limits in runs, so that
-    /// their result is the same on every machine.
+    /// The [limit of shrinking](Policy::shrink_limit), if runs are so slow that shrinking often reaches it. The failures
+    /// of one search then share it.
     pub shrink_time_max: Option<Duration>,
 }
 
@@ -104,6 +104,11 @@ impl Policy {
             difference_runs_max: if has_costly_programs { 2 } else { 8 },
             shrink_time_max,
         }
+    }
+
+    /// How long the shrinking of one failure may take, if the user names no time.
+    pub(crate) fn shrink_limit(self) -> Duration {
+        self.shrink_time_max.unwrap_or(SHRINK_TIME_MAX)
     }
 
     /// Number of runs that fit into `time`.
@@ -173,6 +178,12 @@ impl Policy {
         let is_late = number >= self.late_repeat_every;
         number.is_multiple_of(if is_late { self.late_repeat_every } else { REPEAT_EVERY })
     }
+}
+
+/// About how long the checkers of histories take for this number of steps. A step applies an operation of the
+/// user's specification, which a test often compiles with little optimisation.
+pub(crate) const fn work_of_judging(steps: u64) -> Duration {
+    Duration::from_micros(steps.saturating_mul(4))
 }
 
 /// Number of times that a schedule is run to see it fail, if runs do not repeat.

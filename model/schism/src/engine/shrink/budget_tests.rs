@@ -1,0 +1,157 @@
+//! Tests of shrinking if histories take far longer to judge than to simulate.
+
+use super::shrink_failure;
+use crate::check::check;
+use crate::engine::execute::repeats::find_violation;
+use crate::engine::execute::time_limits::{begin_reruns, begin_shrinking};
+use crate::engine::execute::{Engine, HARD_JUDGING_STEPS};
+use crate::engine::run::try_run;
+use crate::engine::subject::RunVerdict;
+use crate::engine::subject::clock::{BudgetClock, Work};
+use crate::engine::trials::cases::generate_schedule;
+use crate::values::{Json, Response};
+use schism_core::node::{Event, Io, Node};
+use schism_core::schedule::Schedule;
+use schism_history::seed::{Draws, Seed};
+use schism_history::spec::Spec;
+use schism_history::verdict::Violation;
+use schism_search::any_node::AnyOp;
+use schism_search::counterexample::Cost;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A map without [`Spec::part`]. An operation has a key, and a value if it is a write.
+struct Map;
+
+impl Spec for Map {
+    type Op = Json<(u64, Option<u64>)>;
+    type Ret = Response<Option<u64>>;
+    type State = BTreeMap<u64, u64>;
+
+    fn init() -> Self::State {
+        BTreeMap::new()
+    }
+
+    fn apply(map: &mut Self::State, op: &Self::Op) -> Self::Ret {
+        Response(match **op {
+            (key, Some(value)) => map.insert(key, value).and(None),
+            (key, None) => map.get(&key).copied(),
+        })
+    }
+
+    fn generate(draws: &mut Draws, unique: u64) -> Self::Op {
+        Json::new((draws.below(20), draws.chance(3, 4).then_some(unique)))
+    }
+
+    fn is_read(op: &Self::Op) -> bool {
+        op.1.is_none()
+    }
+
+    fn probe(unique: u64) -> Self::Op {
+        Json::new((0, Some(unique)))
+    }
+
+    fn read_back(op: &Self::Op) -> Option<Self::Op> {
+        Some(Json::new((op.0, None)))
+    }
+}
+
+/// Leaves the result of some early writes unknown, and loses all data at a later one.
+#[derive(Default)]
+struct Store {
+    map: BTreeMap<u64, u64>,
+    writes: u32,
+}
+
+impl Node for Store {
+    type Spec = Map;
+    type Message = ();
+    type Timer = ();
+    type View = ();
+
+    fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
+        let Event::Request { id, op } = event else { return };
+        let response = Map::apply(&mut self.map, &op);
+        if !Map::is_read(&op) {
+            self.writes += 1;
+            match self.writes {
+                2..=3 => return io.unknown(id),
+                6 => self.map.clear(),
+                _ => {}
+            }
+        }
+        io.ok(id, response);
+    }
+
+    fn view(&self) {}
+}
+
+fn engine() -> Engine {
+    let mut check = check(|_| Store::default()).nodes(1).linearizable().seed(1).named("map");
+    let settings = check.settings();
+    (settings.save, settings.shrink_time_max, settings.shrink_runs_max) = (None, None, None);
+    settings.effort.cases = 200;
+    (check.subject.shape.operations, check.subject.shape.long) = (12..=14, false);
+    check.engine().prepare().expect("a valid check")
+}
+
+fn failing_case(engine: &Engine) -> (Schedule<AnyOp>, Violation) {
+    let mut cases = (0..200).map(|seed| generate_schedule(engine, Seed(seed)));
+    let failing = cases.find_map(|case| find_violation(engine, &case).map(|found| (case, found)));
+    failing.expect("the store loses data")
+}
+
+#[test]
+fn cheap_runs_have_default_limits_that_count_work() {
+    let series = [begin_shrinking(&engine()), begin_reruns(&engine(), "explain")];
+    assert!(series.iter().all(|it| matches!(it.clock, BudgetClock::Work(..))));
+    assert_eq!(series.map(|it| it.time_max), [60, 20].map(|it| Some(Duration::from_secs(it))));
+}
+
+#[test]
+fn judging_uses_up_the_limit_of_shrinking_and_the_report_says_so() {
+    let limit = Duration::from_millis(10);
+    let run = |jobs| {
+        let mut engine = engine();
+        engine.shrink_share = Some(limit);
+        engine.settings.effort.jobs = jobs;
+        try_run(engine, &mut |_| {}, &mut |_| {}, &mut |_| {}).expect("a valid check")
+    };
+    let checked = run(1);
+    assert!(checked.report.contains("may not be minimal"), "{}", checked.report);
+    let found = checked.counterexample.expect("the store loses data");
+    // None of these runs has 200 events, so they alone would have left most of the limit.
+    let runs = found.shrink_runs;
+    assert!(engine().policy().work(runs, runs * 200) < limit / 2, "{runs}");
+    let again = run(2).counterexample.expect("the store loses data");
+    assert_eq!((again.shrink_runs, again.schedule), (runs, found.schedule));
+}
+
+#[test]
+fn a_failing_schedule_is_passed_on_before_a_second_run() {
+    let mut engine = engine();
+    engine.settings.shrink_runs_max = Some(0);
+    let (schedule, _) = failing_case(&engine);
+    let (_, one_run) = Work::measure(|| find_violation(&engine, &schedule));
+    let (clock, mut first) = (BudgetClock::of_work(engine.policy()), None);
+    shrink_failure(&engine, schedule.clone(), &Cost::default(), &mut |failing, _| {
+        first.get_or_insert_with(|| (failing.to_string(), clock.elapsed()));
+    });
+    assert_eq!(first, Some((schedule.to_string(), one_run.time(engine.policy()))));
+}
+
+#[test]
+fn a_hard_history_is_given_up_as_a_candidate_and_judged_once_as_a_failure() {
+    let engine = engine();
+    let (schedule, violation) = failing_case(&engine);
+    let ((trace, _), mut work) = Work::measure(|| engine.recall_or_run(&schedule, None));
+    let run = engine.try_candidate(&schedule, &violation.failure, work.judging_steps / 2);
+    assert!(!run.is_judged);
+    let (_, verdict) = engine.adopt_run(&schedule, &violation.failure, run);
+    assert!(matches!(verdict, RunVerdict::Unknown(_)), "{verdict:?}");
+
+    work.judging_steps = HARD_JUDGING_STEPS;
+    engine.keep_hard_failure((&schedule, &trace), &violation, work);
+    let (recalled, work) = Work::measure(|| find_violation(&engine, &schedule));
+    assert_eq!((recalled, work.judging_steps), (Some(violation), 0));
+}
