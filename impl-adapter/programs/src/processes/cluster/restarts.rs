@@ -9,7 +9,7 @@ use crate::output::last_error_of;
 use crate::processes::system::Topology;
 use schism::explain::format_count;
 use schism::trace::Remarks;
-use schism::verdict::KEEPS_DYING;
+use schism::verdict;
 use schism::{NodeId, Time};
 use schism_linux_node::Defect;
 use schism_real_time::runner::state::Clause;
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 pub(in crate::processes) const KEEPS_DYING: Clause = Clause {
     property: "converges",
-    name: KEEPS_DYING,
+    name: verdict::KEEPS_DYING,
     rule: "after all faults have ended, a node that its supervisor restarts stays up",
 };
 

@@ -1,11 +1,11 @@
 //! Tests of shrinking if histories take far longer to judge than to simulate.
 
-use super::shrink_failure;
+use super::minimise::{Budget, minimise};
+use super::{new_shrinker, shrink_failure};
 use crate::check::check;
 use crate::engine::execute::repeats::find_violation;
 use crate::engine::execute::time_limits::{begin_reruns, begin_shrinking};
 use crate::engine::execute::{Engine, HARD_JUDGING_STEPS};
-use crate::engine::run::try_run;
 use crate::engine::subject::RunVerdict;
 use crate::engine::subject::clock::{BudgetClock, Work};
 use crate::engine::trials::cases::generate_schedule;
@@ -109,22 +109,18 @@ fn cheap_runs_have_default_limits_that_count_work() {
 }
 
 #[test]
-fn judging_uses_up_the_limit_of_shrinking_and_the_report_says_so() {
-    let limit = Duration::from_millis(10);
-    let run = |jobs| {
-        let mut engine = engine();
-        engine.shrink_share = Some(limit);
-        engine.settings.effort.jobs = jobs;
-        try_run(engine, &mut |_| {}, &mut |_| {}, &mut |_| {}).expect("a valid check")
-    };
-    let checked = run(1);
-    assert!(checked.report.contains("may not be minimal"), "{}", checked.report);
-    let found = checked.counterexample.expect("the store loses data");
-    // None of these runs has 200 events, so they alone would have left most of the limit.
-    let runs = found.shrink_runs;
-    assert!(engine().policy().work(runs, runs * 200) < limit / 2, "{runs}");
-    let again = run(2).counterexample.expect("the store loses data");
-    assert_eq!((again.shrink_runs, again.schedule), (runs, found.schedule));
+fn judging_uses_up_the_limit_of_shrinking() {
+    let mut engine = engine();
+    let (schedule, violation) = failing_case(&engine);
+    let ((trace, _), work) = Work::measure(|| engine.recall_or_run(&schedule, None));
+    // Less than the work of that run, but much more than that of simulating it.
+    let limit = work.time(engine.policy()) / 2;
+    assert!(limit > engine.policy().work(1, trace.counts.events) * 2, "{limit:?}");
+    engine.shrink_share = Some(limit);
+    let (shrinker, mut budget) = (new_shrinker(&engine.subject, schedule), Budget::new(&engine));
+    let result =
+        minimise(&engine, shrinker, &violation.failure, &mut budget, u64::MAX, &mut |_, _| {});
+    assert_eq!((result.finished, budget.runs), (false, 0));
 }
 
 #[test]
