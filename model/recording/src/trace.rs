@@ -17,7 +17,7 @@ use schism_history::history::{History, Moment, Operation, Outcome};
 use schism_history::id::{NodeId, RequestId};
 use schism_history::spec::Spec;
 use schism_history::time::Time;
-use schism_history::verdict::Violation;
+use schism_history::verdict::{EXIT_LOCATION, Violation};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
@@ -714,7 +714,7 @@ pub struct Panic {
 
 impl Panic {
     /// The location if the process of a node ended by itself, without a panic.
-    pub const EXIT: &str = "its exit";
+    pub const EXIT: &str = EXIT_LOCATION;
     /// In the message of such an end, these words precede the last lines of the process, which ` | ` separates.
     #[doc(hidden)]
     pub const BEFORE_OUTPUT: &str = ", after it printed: ";

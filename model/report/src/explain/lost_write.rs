@@ -14,6 +14,7 @@ use schism_history::history::{Moment, Outcome};
 use schism_history::id::NodeId;
 use schism_history::spec::Spec;
 use schism_history::time::Time;
+use schism_history::verdict::LOST_WRITE;
 use schism_properties::judge::join_nodes;
 use schism_recording::trace::{EventKind, GroupRecord};
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,7 +96,7 @@ impl LostWrite {
             let mut sought = sought.chain(refused);
             return sought.find_map(|(place, entry)| from_facts(context, place, entry));
         }
-        let is_lost = context.mentions(&["lost acknowledged write"]);
+        let is_lost = context.mentions(&[LOST_WRITE]);
         writes.first().filter(|_| is_lost).and_then(|place| from_messages(context, *place))
     }
 

@@ -13,7 +13,7 @@ use schism_core::recent_output::{OUTPUT_LINES_MAX, OUTPUT_WINDOW};
 use schism_history::id::NodeId;
 use schism_history::id::join_nodes;
 use schism_history::masks::{first_characters, without_digests};
-use schism_history::verdict::{Violation, message_pattern};
+use schism_history::verdict::{KEEPS_DYING, UPGRADE_JOB_FAILS, Violation, message_pattern};
 use schism_recording::missed_claim::Miss;
 use schism_recording::observation::Observation;
 use schism_recording::trace::LastActivity;
@@ -26,12 +26,8 @@ const LINES_MAX: usize = 3;
 const PATTERN_MAX: usize = 90;
 
 /// The clauses of `converges` that are about a wrong state, and not about a system that is stuck.
-const OTHER_CLAUSES: [&str; 4] = [
-    "the nodes hold different data",
-    "the members disagree",
-    "a node keeps dying",
-    "a job fails at an upgrade",
-];
+const OTHER_CLAUSES: [&str; 4] =
+    ["the nodes hold different data", "the members disagree", KEEPS_DYING, UPGRADE_JOB_FAILS];
 
 /// The words with which clients and runtimes say that a peer did not respond, in lower case.
 const NETWORK_ERRORS: [&str; 15] = [

@@ -8,6 +8,7 @@ use crate::processes::command_result::within_time_limit;
 use schism::NodeId;
 use schism::any_node::AnyNode;
 use schism::kernel_version::KernelBehaviour;
+use schism::verdict::NOT_HEALTHY;
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::quiesce::run_for;
 use schism_real_time::runner::state::{Clause, NodeState};
@@ -17,7 +18,7 @@ use tokio::time::Instant;
 
 const UNHEALTHY: Clause = Clause {
     property: "converges",
-    name: "a node does not become healthy",
+    name: NOT_HEALTHY,
     rule: "after all faults have ended, the health check of each node succeeds",
 };
 

@@ -10,7 +10,9 @@ use schism_core::fault::Fault;
 use schism_core::schedule::{Action, Schedule};
 use schism_core::warning::WarningKind;
 use schism_history::masks::may_be_same_name;
-use schism_history::verdict::{CRASH, Failure, SANITIZER_REPORT, Verdict};
+use schism_history::verdict::{
+    CRASH, Failure, LOST_WRITE_OF_WRITER, NODE_EXIT, SANITIZER_REPORT, Verdict,
+};
 use schism_properties::judge::membership::unprovable_clauses;
 use schism_recording::behaviour::{Account, Entry, Topic};
 use schism_recording::observation::observe;
@@ -194,7 +196,7 @@ pub(crate) fn missing_check(
             "it failed `{failure}`, and of its programs only {command} has changed, which may no longer detect the bug"
         ));
     }
-    let is_exit = [CRASH, "a node ends by itself"].contains(&failure.wide_clause());
+    let is_exit = [CRASH, NODE_EXIT].contains(&failure.wide_clause());
     let mut warnings = trace.remarks.warnings.iter();
     if let Some(hidden) = warnings.find(|it| it.kind == WarningKind::HiddenCrash && is_exit) {
         return Some(format!("it failed `{failure}`, and now `restart` hides a crash: {hidden}"));
@@ -226,7 +228,7 @@ fn is_checked_by_runner(
     match &*failure.property {
         AVAILABLE => actions.any(|it| matches!(it, Action::Fault(Fault::Available { .. }))),
         ASSERTION_PROPERTY | TEST_PROPERTY | "integrity" => subject.programs.is_some(),
-        _ => failure.clause == "lost acknowledged write of a writer",
+        _ => failure.clause == LOST_WRITE_OF_WRITER,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{RunVerdict, Subject};
 use schism_core::node::Node;
-use schism_history::verdict::{Failure, Verdict, Violation};
+use schism_history::verdict::{BACKUP_LACKS_WRITE, Failure, Verdict, Violation};
 use schism_properties::judge::replication::first_refusal;
 use schism_properties::judge::{KeepsWrites, Property};
 use schism_recording::observation::Observation;
@@ -13,20 +13,10 @@ use schism_search::identity::Identity;
 
 /// Whether a failure says that acknowledged data is gone.
 fn loses_data(failure: &Failure) -> bool {
-    let clause = failure.wide_clause();
-    clause.starts_with("lost ")
-        || ["no acknowledged write is lost", "a backup lacks a write"].contains(&clause)
+    failure.names_loss()
+        || [Clause::NoAcknowledgedWriteIsLost.name(), BACKUP_LACKS_WRITE]
+            .contains(&failure.wide_clause())
 }
-
-/// The properties whose violations mention the node that has failed first.
-const PROCESS_PROPERTIES: [&str; 2] = ["no panic", "terminates"];
-/// The same for single clauses of other properties.
-const PROCESS_CLAUSES: [&str; 4] = [
-    "denied warning",
-    "a node keeps dying",
-    "a node does not become healthy",
-    "a job fails at an upgrade",
-];
 
 /// The service that has failed. The nodes that other violations mention depend on the faults.
 fn failed_service<'a, N: Node>(
@@ -34,10 +24,7 @@ fn failed_service<'a, N: Node>(
     observation: &Observation<'a, N>,
 ) -> Option<&'a str> {
     let services = &observation.remarks?.programs.as_ref()?.services;
-    let failure = &violation.failure;
-    let is_of_process = PROCESS_PROPERTIES.contains(&&*failure.property)
-        || PROCESS_CLAUSES.contains(&failure.wide_clause());
-    let first = violation.nodes.first().filter(|_| is_of_process)?;
+    let first = violation.nodes.first().filter(|_| violation.failure.is_of_process())?;
     services.get(first.index()).map(String::as_str)
 }
 
