@@ -54,6 +54,19 @@ pub(crate) struct Engine {
     pub is_quick: bool,
 }
 
+/// What a run is for. That decides which earlier run may stand in for it, and what is kept of it.
+#[derive(Clone, Copy)]
+pub(crate) enum Purpose<'a> {
+    /// Its verdict. A kept run with this failure will do, or with any failure for `None`.
+    Verdict(Option<&'a Failure>),
+    /// It is a smaller schedule, which is to be reported if it has this failure.
+    Candidate(&'a Failure),
+    /// It may be reported, so it records all that a report needs.
+    PossibleReport,
+    /// It will be reported, so a request to stop does not end it.
+    Report,
+}
+
 /// Receives a failing schedule, and then each smaller one.
 pub(crate) type OnFailure<'a> = &'a mut dyn FnMut(&Schedule<AnyOp>, &Violation);
 
@@ -177,12 +190,37 @@ impl Engine {
         self.kept_runs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The kept run of a schedule of costly programs, or else a new one that a request to stop does not end.
-    pub(crate) fn run_for_report(
+    /// Runs and judges a schedule, unless an earlier run serves the purpose.
+    pub(crate) fn run(
         &self,
         schedule: &Schedule<AnyOp>,
+        purpose: Purpose<'_>,
     ) -> (Trace<AnyNode>, RunVerdict) {
-        without_cancelling(|| self.run_and_keep(schedule))
+        let wanted = match purpose {
+            Purpose::Candidate(failure) => {
+                return self.adopt_run(
+                    schedule,
+                    failure,
+                    self.try_candidate(schedule, failure, u64::MAX),
+                );
+            }
+            Purpose::Report => {
+                return without_cancelling(|| self.run(schedule, Purpose::PossibleReport));
+            }
+            Purpose::Verdict(failure) => failure,
+            Purpose::PossibleReport => None,
+        };
+        if let Some((violation, trace)) = self.kept_failure(schedule, wanted) {
+            return (trace, RunVerdict::Broken(violation));
+        }
+        if matches!(purpose, Purpose::Verdict(_)) {
+            return self.recall_verdict_or_judge(schedule);
+        }
+        let (trace, verdict) = self.run_recorded(schedule);
+        if let RunVerdict::Broken(violation) = &verdict {
+            self.keep_failure(schedule, violation, &trace);
+        }
+        (trace, verdict)
     }
 
     /// Runs and judges with all that a report needs. Right after a run of the same schedule on this thread, no program
@@ -192,18 +230,6 @@ impl Engine {
         let mut subject = self.for_shown_runs().subject;
         subject.options.has_probes = false;
         subject.run_and_judge_recorded(schedule, recording)
-    }
-
-    /// The kept run of a schedule of costly programs, or else a new one, which is kept for a report if it fails.
-    pub(crate) fn run_and_keep(&self, schedule: &Schedule<AnyOp>) -> (Trace<AnyNode>, RunVerdict) {
-        if let Some((violation, trace)) = self.kept_failure(schedule, None) {
-            return (trace, RunVerdict::Broken(violation));
-        }
-        let (trace, verdict) = self.run_recorded(schedule);
-        if let RunVerdict::Broken(violation) = &verdict {
-            self.keep_failure(schedule, violation, &trace);
-        }
-        (trace, verdict)
     }
 
     /// Makes this the latest failing run. It must have all that a report needs.
@@ -243,18 +269,6 @@ impl Engine {
         Some((violation.clone(), trace))
     }
 
-    /// The kept run of a schedule, as in [`Engine::kept_failure`], or else a new one.
-    pub(crate) fn recall_or_run(
-        &self,
-        schedule: &Schedule<AnyOp>,
-        failure: Option<&Failure>,
-    ) -> (Trace<AnyNode>, RunVerdict) {
-        match self.kept_failure(schedule, failure) {
-            Some((violation, trace)) => (trace, RunVerdict::Broken(violation)),
-            None => self.recall_verdict_or_judge(schedule),
-        }
-    }
-
     /// Keeps the verdict of a failing run if `work` shows that its history is hard, so that it is judged only once.
     pub(crate) fn keep_hard_failure(
         &self,
@@ -272,10 +286,7 @@ impl Engine {
     }
 
     /// Runs a schedule, and judges the run unless [`Engine::keep_hard_failure`] has its verdict.
-    pub(crate) fn recall_verdict_or_judge(
-        &self,
-        schedule: &Schedule<AnyOp>,
-    ) -> (Trace<AnyNode>, RunVerdict) {
+    fn recall_verdict_or_judge(&self, schedule: &Schedule<AnyOp>) -> (Trace<AnyNode>, RunVerdict) {
         let kept = self.kept_runs().hard_failures.iter().find(|(it, ..)| it == schedule).cloned();
         if let Some((_, digest, violation)) = kept {
             let trace = self.subject.run(schedule, self.subject.fast_recording());
@@ -291,16 +302,7 @@ impl Engine {
         (trace, verdict)
     }
 
-    /// Runs a schedule that is to be reported if it has this failure, and keeps the result if that was costly.
-    pub(crate) fn run_candidate(
-        &self,
-        schedule: &Schedule<AnyOp>,
-        failure: &Failure,
-    ) -> (Trace<AnyNode>, RunVerdict) {
-        self.adopt_run(schedule, failure, self.try_candidate(schedule, failure, u64::MAX))
-    }
-
-    /// The part of [`Engine::run_candidate`] that changes nothing, so that any thread can do it ahead of time. The run
+    /// The part of a run for [`Purpose::Candidate`] that changes nothing, so that any thread can do it ahead of time. The run
     /// has no verdict if judging it takes `steps_max` steps.
     pub(crate) fn try_candidate(
         &self,
@@ -364,7 +366,7 @@ impl Engine {
         (trace, verdict)
     }
 
-    /// Whether [`Engine::run_candidate`] has shown that a schedule lacks this failure.
+    /// Whether a run for [`Purpose::Candidate`] has shown that a schedule lacks this failure.
     pub(crate) fn has_passed(&self, schedule: &Schedule<AnyOp>, failure: &Failure) -> bool {
         let passing = &self.kept_runs().passing;
         !passing.is_empty() && passing.contains(&digest_of(schedule, failure))

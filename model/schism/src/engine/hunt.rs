@@ -13,7 +13,7 @@ use super::evidence::idle_fault;
 use super::execute::time_limits::{
     GRACE_PERIOD, cancel_late_reruns, run_in_order, run_trials, start_budget_clock,
 };
-use super::execute::{Engine, OnFailure, has_failure};
+use super::execute::{Engine, OnFailure, Purpose, has_failure};
 use super::settings::Settings;
 use super::shrink::{CaseSchedules, shrink_failure, shrink_hunt_failure};
 use super::subject::clock::{Deadline, Stopwatch, Work};
@@ -368,12 +368,12 @@ fn shorter_case(
     if !engine.policy().has_costly_programs || schedule.steps.len() * 3 >= first.steps.len() * 2 {
         return None;
     }
-    if let (_, RunVerdict::Broken(violation)) = engine.run_for_report(first) {
+    if let (_, RunVerdict::Broken(violation)) = engine.run(first, Purpose::Report) {
         on_failure(first, &violation);
     }
     let _scope = cancel_late_reruns(engine);
-    let is_better =
-        !campaign::is_cancelled() && has_failure(&engine.run_and_keep(&schedule).1, &failure);
+    let is_better = !campaign::is_cancelled()
+        && has_failure(&engine.run(&schedule, Purpose::PossibleReport).1, &failure);
     is_better.then_some((slot, schedule))
 }
 
@@ -581,7 +581,7 @@ fn nondeterminism(engine: &Engine, schedule: Schedule<AnyOp>) -> Finding<AnyOp> 
 
 /// Passes on a costly failure at once, and begins its time for shrinking. Returns whether its schedule fails.
 fn pass_on_failure(engine: &Engine, schedule: &Schedule<AnyOp>, on_failure: OnFailure<'_>) -> bool {
-    let (trace, RunVerdict::Broken(violation)) = engine.run_for_report(schedule) else {
+    let (trace, RunVerdict::Broken(violation)) = engine.run(schedule, Purpose::Report) else {
         return false;
     };
     on_failure(schedule, &violation);
@@ -677,7 +677,7 @@ fn count_case(
         && has_failed
         && is_costly
     {
-        let is_same = engine.run_and_keep(schedule).0.digest == trace.digest;
+        let is_same = engine.run(schedule, Purpose::PossibleReport).0.digest == trace.digest;
         let is_cancelled = campaign::is_cancelled();
         if !is_same && is_cancelled {
             // A report without the events is better than none.

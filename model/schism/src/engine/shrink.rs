@@ -23,7 +23,7 @@ pub(crate) mod step_order;
 
 use super::execute::repeats::{failing_run, find_violation, find_violation_like};
 use super::execute::time_limits::{begin_reruns, cancel_late_reruns};
-use super::execute::{Engine, OnFailure};
+use super::execute::{Engine, OnFailure, Purpose};
 use super::settings::Settings;
 use super::subject::cache::CacheEntry;
 use super::subject::{RunVerdict, Subject};
@@ -196,7 +196,7 @@ fn failing_cases(
         }
         let schedule = case_schedule(case);
         let judged = match failing.is_empty() {
-            true => Some(engine.recall_verdict_or_judge(&schedule)),
+            true => Some(engine.run(&schedule, Purpose::Verdict(None))),
             false => within_steps(JUDGING_STEPS_MAX, || engine.subject.run_and_judge(&schedule)),
         };
         reruns.count();
@@ -235,7 +235,7 @@ pub(crate) fn shrink_failure(
         let passing = passing_candidates(
             &engine.subject,
             &engine.settings,
-            engine.run_for_report(&schedule).0.digest,
+            engine.run(&schedule, Purpose::Report).0.digest,
         )
         .read();
         engine.kept_runs().passing.extend(passing.into_iter().flatten());
@@ -550,7 +550,7 @@ impl<'a> ShrinkSearch<'a> {
         let schedule = sort_steps(engine, schedule);
         if engine.policy().has_costly_programs {
             // Later candidates may have displaced its run, and a new one must not be cancelled.
-            engine.run_for_report(&schedule);
+            engine.run(&schedule, Purpose::Report);
         }
         let violation = find_violation_like(engine, &schedule, &failure)?;
         let (violation, trace) =
@@ -613,7 +613,7 @@ fn without_late_steps(
     if shorter.steps.len() >= steps_max || schedule.has_expectations() || is_cancelled() {
         return None;
     }
-    match engine.run_candidate(&shorter, &violation.failure).1 {
+    match engine.run(&shorter, Purpose::Candidate(&violation.failure)).1 {
         RunVerdict::Broken(now) if now.failure == violation.failure => Some((shorter, now)),
         _ => None,
     }
@@ -642,8 +642,8 @@ fn short_settle(engine: &Engine, start: &ShrinkStart, trace: &Trace<AnyNode>) ->
 /// The violation of a whole run of a schedule, if it has this failure. The run is then kept.
 fn fails_like(engine: &Engine, schedule: &Schedule<AnyOp>, failure: &Failure) -> Option<Violation> {
     let (_, verdict) = match engine.policy().has_costly_programs {
-        true => engine.run_and_keep(schedule),
-        false => engine.recall_or_run(schedule, Some(failure)),
+        true => engine.run(schedule, Purpose::PossibleReport),
+        false => engine.run(schedule, Purpose::Verdict(Some(failure))),
     };
     let RunVerdict::Broken(violation) = verdict else { return None };
     (violation.failure == *failure).then_some(violation)

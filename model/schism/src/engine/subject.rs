@@ -14,6 +14,7 @@ pub(crate) mod policy;
 mod replication_delay;
 pub(crate) mod runner;
 pub(crate) mod running;
+mod runs;
 pub(crate) mod simulation;
 pub(crate) mod tested_programs;
 mod timings;
@@ -31,12 +32,10 @@ use running::RunningSchedules;
 use schism_core::availability::{AVAILABLE, Availability};
 use schism_core::campaign;
 use schism_core::fault::{ActionSet, NamedNode};
-use schism_core::kernel_version::KernelBehaviour;
 use schism_core::node::Node;
 use schism_core::run_options::RunOptions;
-use schism_core::sabotage::Sabotage;
 use schism_core::schedule::{Schedule, Timing};
-use schism_core::warning::{WarningKind, WarningLevels};
+use schism_core::warning::WarningLevels;
 use schism_history::error::Error;
 use schism_history::history::Outcome;
 use schism_history::verdict::{Failure, Verdict, Violation};
@@ -58,8 +57,8 @@ use schism_search::identity::Identity;
 use schism_search::neighbours::{NEIGHBOUR_SEED, NeighbourResult, Variation, neighbour};
 use schism_search::saved_failure;
 use schism_search::saved_failure::owner::Owner;
-use schism_simulator::{LoopIteration, Op, PausedRun, Recording, RunState};
-use simulation::{Boot, RunMode, Simulation};
+use schism_simulator::{Op, Recording};
+use simulation::{Boot, Simulation};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
@@ -636,52 +635,6 @@ impl<N: Node> Subject<N> {
         Recording { events: true, gauges: true, ..self.fast_recording() }
     }
 
-    /// Runs a schedule without judging it.
-    pub fn run(&self, schedule: &Schedule<Op<N>>, recording: Recording) -> Trace<N> {
-        let runner = self.active_runner();
-        if runner.event_control().is_some() {
-            let mode = self.events_max.map_or(RunMode::Whole, RunMode::UpTo);
-            return self.run_in_mode(schedule, recording, mode);
-        }
-        if campaign::is_cancelled() {
-            let end = End::Unreliable { reason: "it was stopped".to_owned() };
-            return Trace { end, ..Trace::new(Recording::ALL) };
-        }
-        self.track(schedule, || runner.run_recorded(schedule, recording))
-    }
-
-    fn track(&self, schedule: &Schedule<Op<N>>, run: impl FnOnce() -> Trace<N>) -> Trace<N> {
-        match &self.running {
-            Some(running) => running.track(&schedule.to_string(), run),
-            None => run(),
-        }
-    }
-
-    /// Runs a schedule in the simulator; see [`Capabilities::controls_events`].
-    pub(crate) fn run_in_mode(
-        &self,
-        schedule: &Schedule<Op<N>>,
-        recording: Recording,
-        mode: RunMode<'_>,
-    ) -> Trace<N> {
-        let simulation = self.active_runner().event_control().unwrap_or_else(|| self.simulation());
-        let lag_tolerant = self.lag_tolerant_properties();
-        let mut options = self.options;
-        options.trusts_recurring_answers |=
-            !schedule.kernel().has(KernelBehaviour::RecurringAnswers);
-        options.lacks_progress_rules |=
-            schedule.kernel().format() < FIRST_FORMAT_WITH_PROGRESS_RULES;
-        options.stuck_followers = self.warning_levels.of(WarningKind::StuckFollower);
-        let timed = timings::TimedRun::begin();
-        let trace = self.track(schedule, || {
-            simulation.execute(schedule, recording, mode, options, &lag_tolerant)
-        });
-        if let Some(timed) = timed {
-            timed.print(trace.ended.time, trace.counts.events, &schedule.one_line());
-        }
-        trace
-    }
-
     /// The properties that [allow stale reads](Property::allows_stale_reads).
     #[doc(hidden)]
     pub fn lag_tolerant_properties(&self) -> Vec<Arc<dyn Property<N>>> {
@@ -695,28 +648,6 @@ impl<N: Node> Subject<N> {
     /// A copy whose runs share no events with earlier ones, so that they show whether a schedule repeats.
     pub(crate) fn without_sharing(&self) -> Subject<N> {
         Subject { options: RunOptions { shares_events: false, ..self.options }, ..self.clone() }
-    }
-
-    /// Runs the steps of a schedule without the quiesce phase, and returns the state in which they
-    /// end.
-    pub fn run_steps(&self, schedule: &Schedule<Op<N>>, recording: Recording) -> RunState<N> {
-        self.simulation().run_to_state(schedule, recording)
-    }
-
-    /// Runs the steps of a schedule with all facts that nodes can report, and returns the pending
-    /// messages, syncs and timers as well.
-    pub fn run_steps_with_pending(&self, schedule: &Schedule<Op<N>>) -> PausedRun<N> {
-        self.simulation().run_and_pause(schedule)
-    }
-
-    /// Lists what happens in a run before its quiesce phase, at most `limit` entries, and whether
-    /// that is all.
-    pub fn list_events(
-        &self,
-        schedule: &Schedule<Op<N>>,
-        limit: usize,
-    ) -> (Vec<LoopIteration>, bool) {
-        self.simulation().list_events(schedule, limit)
     }
 
     /// Judges a run by all properties. If it has not `ended` yet, or was cut off by a limit, only
@@ -748,87 +679,11 @@ impl<N: Node> Subject<N> {
         }
     }
 
-    /// Runs and judges. If a property asks for data that was not recorded, `run` is called again to
-    /// record it, and all later runs record it from the start.
-    pub fn run_until_judged<R>(
-        &self,
-        nodes: u32,
-        ended: bool,
-        recording: Recording,
-        run: impl Fn(Recording) -> R,
-        trace: impl Fn(&R) -> &Trace<N>,
-    ) -> (R, RunVerdict) {
-        let judge = |observation: &Observation<'_, N>| self.judge(observation, ended);
-        let (result, verdict) = self.run_with_needed_data(nodes, recording, run, &trace, judge);
-        let verdict = self.without_other_bugs(verdict, trace(&result));
-        (result, verdict)
-    }
-
-    /// Runs a schedule and judges it by each property alone, so that one violation does not hide
-    /// another. Returns a verdict for each property of which the run contains any evidence.
-    pub fn run_and_judge_each(
-        &self,
-        schedule: &Schedule<Op<N>>,
-    ) -> (Trace<N>, Vec<Option<Verdict>>) {
-        let run = |recording| self.run(schedule, recording);
-        let judge = |observation: &Observation<'_, N>| self.judge_each(observation);
-        let recording = self.fast_recording();
-        self.run_with_needed_data(schedule.nodes, recording, run, |trace| trace, judge)
-    }
-
-    fn judge_each(&self, observation: &Observation<'_, N>) -> Vec<Option<Verdict>> {
-        let judge = |property: &Judge<N>| {
-            if !property.has_evidence(observation) {
-                return None;
-            }
-            let undecided = match observation.end {
-                End::Unreliable { reason } => Some(reason.clone()),
-                End::LimitReached { what } if !property.can_check_prefix() => {
-                    Some(format!("the run did not end: {what}"))
-                }
-                _ => None,
-            };
-            Some(undecided.map_or_else(|| property.verdict(observation), Verdict::Unknown))
-        };
-        let mut verdicts: Vec<Option<Verdict>> = self.properties.iter().map(judge).collect();
-        if let Some(violation) = observation.remarks.and_then(|remarks| remarks.violation.clone())
-            && !matches!(observation.end, End::Unreliable { .. })
-        {
-            // A failure that belongs to no property counts for the first one, like a panic.
-            let position = self.rank(&violation.failure) % verdicts.len();
-            verdicts[position] = Some(Verdict::Fail(violation));
-        }
-        verdicts
-    }
-
     /// The name of each property, and whether a violation of it is final: no later event can make
     /// it hold again.
     pub fn property_kinds(&self) -> Vec<(String, bool)> {
         let kind = |property: &Judge<N>| (property.name().to_owned(), property.can_check_prefix());
         self.properties.iter().map(kind).collect()
-    }
-
-    /// Runs and judges. If the judgement needs data that was not recorded, runs again with it.
-    fn run_with_needed_data<R, V>(
-        &self,
-        nodes: u32,
-        mut recording: Recording,
-        run: impl Fn(Recording) -> R,
-        trace: impl Fn(&R) -> &Trace<N>,
-        judge: impl Fn(&Observation<'_, N>) -> V,
-    ) -> (R, V) {
-        loop {
-            let result = run(recording);
-            let observation = observe(trace(&result), nodes);
-            let verdict = judge(&observation);
-            let missing = observation.missing.get();
-            if missing == Recording::default() {
-                return (result, verdict);
-            }
-            recording = recording.union(missing);
-            let mut requested = self.requested.write().unwrap_or_else(PoisonError::into_inner);
-            *requested = requested.union(missing);
-        }
     }
 
     fn judge_by(
@@ -851,57 +706,6 @@ impl<N: Node> Subject<N> {
             }
         }
         unknown.map_or(RunVerdict::Held, RunVerdict::Unknown)
-    }
-
-    /// Runs a schedule in a simulator that breaks one of its guarantees, and judges the run. Also
-    /// returns how often the guarantee was broken.
-    pub fn judge_sabotaged(
-        &self,
-        schedule: &Schedule<Op<N>>,
-        sabotage: Sabotage,
-    ) -> (RunVerdict, u64) {
-        let run = |recording| self.run_in_mode(schedule, recording, RunMode::Sabotaged(sabotage));
-        let recording = self.fast_recording();
-        let (trace, verdict) =
-            self.run_until_judged(schedule.nodes, true, recording, run, |trace| trace);
-        let verdict = match (&trace.end, sabotage) {
-            (End::Runaway { node: None, what }, Sabotage::EveryMessageTwice) => {
-                RunVerdict::Unknown(format!("the duplicates flooded the network: {what}"))
-            }
-            _ => verdict,
-        };
-        (verdict, trace.counts.broken_guarantees)
-    }
-
-    /// Runs a schedule as a fast run, and judges it.
-    pub fn run_and_judge(&self, schedule: &Schedule<Op<N>>) -> (Trace<N>, RunVerdict) {
-        self.run_and_judge_recorded(schedule, self.fast_recording())
-    }
-
-    /// Runs a schedule with this recording, and judges it.
-    pub fn run_and_judge_recorded(
-        &self,
-        schedule: &Schedule<Op<N>>,
-        recording: Recording,
-    ) -> (Trace<N>, RunVerdict) {
-        let (trace, verdict) = self.rule_out_probes(|subject| {
-            let run = |recording| subject.run(schedule, recording);
-            subject.run_until_judged(schedule.nodes, true, recording, run, |trace| trace)
-        });
-        if let RunVerdict::Broken(violation) = &verdict {
-            self.active_runner().keep_failure(schedule, violation, &trace);
-        }
-        (trace, verdict)
-    }
-
-    /// Runs the steps of a schedule without the quiesce phase, and judges the run so far.
-    pub fn run_steps_and_judge(
-        &self,
-        schedule: &Schedule<Op<N>>,
-        recording: Recording,
-    ) -> (RunState<N>, RunVerdict) {
-        let run = |recording| self.run_steps(schedule, recording);
-        self.run_until_judged(schedule.nodes, false, recording, run, |state| &state.trace)
     }
 }
 

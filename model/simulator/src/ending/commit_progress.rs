@@ -55,12 +55,15 @@ struct Log {
     has_programs: bool,
 }
 
+/// A leader and its commit index.
+type Leader = (NodeId, u64);
+
 /// A voter that is behind another one.
 struct Lag {
     node: NodeId,
     commit: u64,
-    /// The leader and its commit index; `None` while no voter leads, or a new leader may still learn of commits.
-    leader: Option<(NodeId, u64)>,
+    /// `None` while no voter leads, or a new leader may still learn of commits.
+    leader: Option<Leader>,
 }
 
 impl Log {
@@ -121,7 +124,7 @@ impl Log {
     fn voters(
         &self,
         nodes: impl Iterator<Item = NodeId>,
-    ) -> (Vec<(NodeId, Replica)>, Option<(NodeId, u64)>) {
+    ) -> (Vec<(NodeId, Replica)>, Option<Leader>) {
         let state = |node: NodeId| self.replicas.get(node.index()).copied().unwrap_or_default();
         let mut voters = Vec::from_iter(nodes.map(|node| (node, state(node))));
         let leader = voters.iter().copied().find(|(_, it)| it.leads == self.last_election);

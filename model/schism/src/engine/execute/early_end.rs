@@ -19,23 +19,20 @@ pub(crate) fn run_or_shorten_case(
     recording: Recording,
 ) -> (Option<Schedule<AnyOp>>, Trace<AnyNode>, RunVerdict) {
     if subject.policy().has_costly_programs && !schedule.has_expectations() {
-        let has_failed = Cell::new(false);
-        let (trace, verdict) = subject.rule_out_probes(|subject| {
-            let run = |recording| {
-                // The history is not judged again before this number of events, so a run has few judgements.
-                let due = Cell::new(0);
-                has_failed.set(false);
-                let judge = |history: &dyn Any, events: u64| {
-                    if let Some(history) = history.downcast_ref().filter(|_| events >= due.get()) {
-                        due.set(events + events / 4);
-                        has_failed.set(has_failed_for_good(subject, history, schedule.nodes));
-                    }
-                    has_failed.get()
-                };
-                subject.run_in_mode(schedule, recording, RunMode::EndingEarly(&judge))
-            };
-            subject.run_until_judged(schedule.nodes, true, recording, run, |trace| trace)
-        });
+        // The history is not judged again before the number of events `due`, so a run has few judgements.
+        let (has_failed, due, last) = (Cell::new(false), Cell::new(0), Cell::new(0));
+        let judge = |history: &dyn Any, events: u64| {
+            // The run is repeated if it has recorded too little, or if probes may have disturbed it.
+            if last.replace(events) > events || has_failed.get() {
+                due.set(0);
+            }
+            if let Some(history) = history.downcast_ref().filter(|_| events >= due.get()) {
+                due.set(events + events / 4);
+                has_failed.set(has_failed_for_good(subject, history, schedule.nodes));
+            }
+            has_failed.get()
+        };
+        let (trace, verdict) = subject.run_with(schedule, recording, RunMode::EndingEarly(&judge));
         let failed_at = match &verdict {
             RunVerdict::Broken(found) if is_new_failure(subject, &verdict) => Some(found.at),
             _ => None,

@@ -1,7 +1,7 @@
 //! Repeats the runs of a schedule that fails only sometimes, to see the failure again or to count how
 //! often it shows.
 
-use super::Engine;
+use super::{Engine, Purpose};
 use crate::engine::settings::Settings;
 use crate::engine::subject::policy::FREQUENCY_RUNS;
 use crate::engine::subject::{RunVerdict, Subject};
@@ -25,7 +25,7 @@ pub(crate) fn find_violation(engine: &Engine, schedule: &Schedule<AnyOp>) -> Opt
         return Some(violation);
     }
     let runs = if engine.capabilities().repeats { 1 } else { FREQUENCY_RUNS };
-    (0..runs).find_map(|_| match engine.recall_verdict_or_judge(schedule).1 {
+    (0..runs).find_map(|_| match engine.run(schedule, Purpose::Verdict(None)).1 {
         RunVerdict::Broken(violation) => Some(violation),
         _ => None,
     })
@@ -61,7 +61,7 @@ pub(crate) fn failing_run(
     recording: Recording,
 ) -> (Violation, Trace<AnyNode>) {
     if engine.policy().has_costly_programs {
-        return (violation.clone(), engine.run_for_report(schedule).0);
+        return (violation.clone(), engine.run(schedule, Purpose::Report).0);
     }
     if engine.capabilities().repeats {
         return (violation.clone(), engine.subject.run(schedule, recording));

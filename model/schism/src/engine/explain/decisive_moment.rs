@@ -130,10 +130,8 @@ impl Continuations<'_> {
     fn shows(&mut self, failure: &Failure, from: Moment, seed: Seed) -> bool {
         let (subject, schedule) = (&self.engine.subject, &self.counterexample.schedule);
         let mode = RunMode::Continuation { last: from.order, seed };
-        let run = |recording| subject.run_in_mode(schedule, recording, mode);
         let recording = subject.fast_recording();
-        let (trace, verdict) =
-            subject.run_until_judged(schedule.nodes, true, recording, run, |trace| trace);
+        let (trace, verdict) = subject.run_with(schedule, recording, mode);
         self.events += trace.counts.events;
         self.reruns.count();
         matches!(verdict, RunVerdict::Broken(violation) if violation.failure == *failure)

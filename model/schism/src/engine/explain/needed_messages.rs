@@ -34,10 +34,8 @@ impl Trials<'_> {
         let is_over = self.engine.settings.stop.is_requested() || self.reruns.is_out_of_time();
         self.runs_left = self.runs_left.checked_sub(1).filter(|_| !is_over)?;
         let (subject, found) = (&self.engine.subject, self.context.counterexample);
-        let run =
-            |recording| subject.run_in_mode(&found.schedule, recording, RunMode::Withholding(lost));
-        let (nodes, recording) = (found.schedule.nodes, subject.fast_recording());
-        let (_, verdict) = subject.run_until_judged(nodes, true, recording, run, |trace| trace);
+        let mode = RunMode::Withholding(lost);
+        let (_, verdict) = subject.run_with(&found.schedule, subject.fast_recording(), mode);
         self.reruns.count();
         match verdict {
             RunVerdict::Broken(other) => Some(other.failure == found.violation.failure),

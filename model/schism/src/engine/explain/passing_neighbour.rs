@@ -138,10 +138,8 @@ pub(crate) fn blame_set_up(
     {
         return None;
     }
-    let run = |recording| subject.run_in_mode(schedule, recording, RunMode::SyncedSetUp);
     let recording = subject.full_recording();
-    let (synced, verdict) =
-        subject.run_until_judged(schedule.nodes, true, recording, run, |trace| trace);
+    let (synced, verdict) = subject.run_with(schedule, recording, RunMode::SyncedSetUp);
     let still_lost = unsynced_changes(&synced);
     lost.retain(|change| !still_lost.contains(change));
     let lost = if lost.is_empty() { String::new() } else { format!(" ({})", lost.join("; ")) };

@@ -3,9 +3,9 @@
 
 use super::{Announce, hunt_and_save, report_hunt};
 use crate::engine::evidence::account::close_account;
-use crate::engine::execute::Engine;
 use crate::engine::execute::repeats::find_violation_like;
 use crate::engine::execute::time_limits::start_budget_clock;
+use crate::engine::execute::{Engine, Purpose};
 use crate::engine::explain::report::CheckReport;
 use crate::engine::explain::run_record::file_of_schedule;
 use crate::engine::hunt::{Hunt, OpenFailure, begin_hunt};
@@ -52,7 +52,7 @@ fn save_at_once<'a>(
     let is_new = earlier.is_none();
     let mut saver = earlier.unwrap_or_else(|| FailureSaver::new(engine.settings.save.as_deref()));
     if engine.policy().has_costly_programs {
-        engine.run_and_keep(&schedule);
+        engine.run(&schedule, Purpose::PossibleReport);
     }
     let run = engine.kept_failure(&schedule, Some(&failure));
     if let Some(violation) = find_violation_like(engine, &schedule, &failure) {

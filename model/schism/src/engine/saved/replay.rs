@@ -9,8 +9,8 @@ use crate::engine::evidence::fix_evidence::unfinished_check;
 use crate::engine::evidence::{
     count_effective_steps, missing_evidence, run_evidence, try_without_faults, written_scope,
 };
-use crate::engine::execute::Engine;
 use crate::engine::execute::time_limits::skips_reruns;
+use crate::engine::execute::{Engine, Purpose};
 use crate::engine::explain::report::{CheckReport, CheckVerdict, ReplayResult};
 use crate::engine::explain::report_failure;
 use crate::engine::explain::run_record::files_of_given_schedule;
@@ -56,7 +56,7 @@ fn run_until_failure(
 ) -> (Trace<AnyNode>, RunVerdict) {
     // This run is then the only one.
     if engine.policy().has_costly_programs && engine.settings.skips_reruns {
-        return engine.run_and_keep(schedule);
+        return engine.run(schedule, Purpose::PossibleReport);
     }
     if engine.capabilities().repeats {
         return engine.subject.run_and_judge(schedule);

@@ -5,7 +5,7 @@ use super::{new_shrinker, shrink_failure};
 use crate::check::check;
 use crate::engine::execute::repeats::find_violation;
 use crate::engine::execute::time_limits::{begin_reruns, begin_shrinking};
-use crate::engine::execute::{Engine, HARD_JUDGING_STEPS};
+use crate::engine::execute::{Engine, HARD_JUDGING_STEPS, Purpose};
 use crate::engine::subject::RunVerdict;
 use crate::engine::subject::clock::{BudgetClock, Work};
 use crate::engine::trials::cases::generate_schedule;
@@ -112,7 +112,7 @@ fn cheap_runs_have_default_limits_that_count_work() {
 fn judging_uses_up_the_limit_of_shrinking() {
     let mut engine = engine();
     let (schedule, violation) = failing_case(&engine);
-    let ((trace, _), work) = Work::measure(|| engine.recall_or_run(&schedule, None));
+    let ((trace, _), work) = Work::measure(|| engine.run(&schedule, Purpose::Verdict(None)));
     // Less than the work of that run, but much more than that of simulating it.
     let limit = work.time(engine.policy()) / 2;
     assert!(limit > engine.policy().work(1, trace.counts.events) * 2, "{limit:?}");
@@ -140,7 +140,7 @@ fn a_failing_schedule_is_passed_on_before_a_second_run() {
 fn a_hard_history_is_given_up_as_a_candidate_and_judged_once_as_a_failure() {
     let engine = engine();
     let (schedule, violation) = failing_case(&engine);
-    let ((trace, _), mut work) = Work::measure(|| engine.recall_or_run(&schedule, None));
+    let ((trace, _), mut work) = Work::measure(|| engine.run(&schedule, Purpose::Verdict(None)));
     let run = engine.try_candidate(&schedule, &violation.failure, work.judging_steps / 2);
     assert!(!run.is_judged);
     let (_, verdict) = engine.adopt_run(&schedule, &violation.failure, run);

@@ -5,7 +5,7 @@
 //! node is replaced by the role that it had, and a time by the event before it.
 
 use super::minimise::Budget;
-use crate::engine::execute::{Engine, has_failure};
+use crate::engine::execute::{Engine, Purpose, has_failure};
 use crate::engine::subject::RunVerdict;
 use schism_core::fault::{OLDEST_LEADER, Target};
 use schism_core::group::{position_of, split_role};
@@ -157,7 +157,7 @@ impl<'a, 'b> Generaliser<'a, 'b> {
     /// Runs a schedule that may be the one to report.
     fn fails(&mut self, schedule: &Schedule<AnyOp>) -> bool {
         !self.engine.has_passed(schedule, self.failure)
-            && self.has_failure(&self.engine.run_candidate(schedule, self.failure).1)
+            && self.has_failure(&self.engine.run(schedule, Purpose::Candidate(self.failure)).1)
     }
 
     /// Counts a run, too.
@@ -208,7 +208,7 @@ pub(super) fn rewrite_at_once(
             return false;
         }
         budget.count_run();
-        has_failure(&engine.run_candidate(schedule, failure).1, failure)
+        has_failure(&engine.run(schedule, Purpose::Candidate(failure)).1, failure)
     };
     [with_both, with_roles].into_iter().find(fails).unwrap_or(best)
 }

@@ -5,7 +5,7 @@
 
 use crate::engine::execute::repeats::{failure_rate, run_and_judge_repeatedly};
 use crate::engine::execute::time_limits::{Reruns, begin_shrinking};
-use crate::engine::execute::{CandidateRun, Engine, HARD_JUDGING_STEPS, OnFailure};
+use crate::engine::execute::{CandidateRun, Engine, HARD_JUDGING_STEPS, OnFailure, Purpose};
 use crate::engine::settings::Settings;
 use crate::engine::subject::RunVerdict;
 use schism_core::availability::AVAILABLE;
@@ -104,7 +104,7 @@ pub(super) fn minimise(
     let (subject, settings) = (&engine.subject, &engine.settings);
     let rate = (!engine.capabilities().repeats)
         .then(|| failure_rate(subject, settings, shrinker.best(), failure));
-    let (trace, verdict) = engine.recall_or_run(shrinker.best(), Some(failure));
+    let (trace, verdict) = engine.run(shrinker.best(), Purpose::Verdict(Some(failure)));
     shrinker.record_run(&trace.noise_faults, &trace.steps);
     if let RunVerdict::Broken(violation) = verdict {
         shrinker.record_failure(failure_steps(shrinker.best(), &trace, &violation));

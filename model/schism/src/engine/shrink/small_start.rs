@@ -2,7 +2,7 @@
 //! often runs out of time, while a small case needs almost none.
 
 use super::minimise::Budget;
-use crate::engine::execute::Engine;
+use crate::engine::execute::{Engine, Purpose};
 use crate::engine::subject::RunVerdict;
 use crate::engine::subject::clock::Deadline;
 use crate::engine::trials::small_cases::{mix_of, small_cases};
@@ -42,7 +42,7 @@ pub(super) fn find_small_case(
             break;
         }
         budget.count_run();
-        if let (_, RunVerdict::Broken(found)) = engine.run_candidate(&candidate, failure)
+        if let (_, RunVerdict::Broken(found)) = engine.run(&candidate, Purpose::Candidate(failure))
             && found.failure == *failure
         {
             return Some((candidate, found));

@@ -1,8 +1,8 @@
 //! Sorts the steps of a failing schedule into the order in which they happened, so that a report
 //! numbers them in that order.
 
-use crate::engine::execute::Engine;
 use crate::engine::execute::time_limits::skips_reruns;
+use crate::engine::execute::{Engine, Purpose};
 use crate::engine::subject::RunVerdict;
 use schism_core::schedule::{Anchor, Schedule, Step, When};
 use schism_history::sorting::sort_by_key;
@@ -18,14 +18,16 @@ pub(crate) fn sort_steps(engine: &Engine, schedule: Schedule<AnyOp>) -> Schedule
     {
         return schedule;
     }
-    let (trace, RunVerdict::Broken(before)) = engine.recall_or_run(&schedule, None) else {
+    let (trace, RunVerdict::Broken(before)) = engine.run(&schedule, Purpose::Verdict(None)) else {
         return schedule;
     };
-    let fails_alike =
-        |sorted: &Schedule<AnyOp>| match engine.run_candidate(sorted, &before.failure).1 {
-            RunVerdict::Broken(now) => (&now.failure, now.at) == (&before.failure, before.at),
-            _ => false,
-        };
+    let fails_alike = |sorted: &Schedule<AnyOp>| match engine
+        .run(sorted, Purpose::Candidate(&before.failure))
+        .1
+    {
+        RunVerdict::Broken(now) => (&now.failure, now.at) == (&before.failure, before.at),
+        _ => false,
+    };
     sorted(&schedule, &trace.steps).filter(fails_alike).unwrap_or(schedule)
 }
 

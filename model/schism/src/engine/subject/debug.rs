@@ -43,7 +43,7 @@ impl Subject<AnyNode> {
             RunOptions { shares_events: true, records_machines: true, ..RunOptions::default() };
         let (subject, capture) = (Subject { options, ..self.clone() }, RefCell::default());
         let trace =
-            subject.run_in_mode(schedule, self.full_recording(), RunMode::Captured(&capture));
+            subject.run_unjudged(schedule, self.full_recording(), RunMode::Captured(&capture));
         let mut capture = capture.into_inner();
         if !capture.has_machines() {
             return Err(Error::new(

@@ -76,7 +76,7 @@ impl Subject<AnyNode> {
         subject.options.shares_events = true;
         let result = InspectionResult::new();
         let mode = RunMode::Inspected(inspection, &result);
-        subject.run_in_mode(schedule, Recording::default(), mode);
+        subject.run_unjudged(schedule, Recording::default(), mode);
         result.into_inner().expect("the simulator carries it out").map_err(Error::new)
     }
 

@@ -21,7 +21,7 @@ fn run_events<N: Node>(
     limit: usize,
 ) -> (Trace<N>, Vec<String>) {
     let steps = QuiesceSteps { limit, descriptions: RefCell::default(), files: RefCell::default() };
-    let trace = subject.run_in_mode(schedule, recording, RunMode::Quiescing(&steps));
+    let trace = subject.run_unjudged(schedule, recording, RunMode::Quiescing(&steps));
     (trace, steps.descriptions.take())
 }
 
@@ -69,7 +69,7 @@ impl<N: Node> SimulationModel<N> {
             (path.quiesce_events.unwrap_or(usize::MAX), Default::default());
         let steps = QuiesceSteps { limit, descriptions, files };
         let schedule = self.recorded_run.schedule(path);
-        self.subject.run_in_mode(&schedule, Recording::default(), RunMode::Quiescing(&steps));
+        self.subject.run_unjudged(&schedule, Recording::default(), RunMode::Quiescing(&steps));
         steps.files.take()
     }
 
