@@ -1,9 +1,18 @@
 //! The `schism` command.
 
+use mimalloc::MiMalloc;
+
 /// The simulator allocates often and frees everything at the end of a run. This allocator saves a
 /// third of the time.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+#[cfg(not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")))]
+static ALLOCATOR: MiMalloc = MiMalloc;
+
+/// The same on a platform that has the simulated kernel.
+#[global_allocator]
+#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+static ALLOCATOR: schism_linux_trap::ExceptInKernels<MiMalloc> =
+    schism_linux_trap::ExceptInKernels(MiMalloc);
 
 /// The manual is not in the library, so that a changed page compiles only this file again.
 const MANUAL: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/manual.rs"));
@@ -13,5 +22,7 @@ fn main() -> std::process::ExitCode {
     if std::env::args_os().nth(1).is_some_and(|word| word == "resilience") {
         return schism_cli::live_commands::register(schism_commands::cli()).main();
     }
+    #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+    schism_linux_trap::allow_counter_traps();
     schism_cli::command().manual(MANUAL).main()
 }

@@ -35,7 +35,19 @@ pub struct CodeBuffer(Range<u64>, OneThread);
 pub struct CopiedCode {
     pub(crate) start: u64,
     pub(crate) length: u64,
-    pub(crate) uses_vectors: bool,
+    pub(crate) state: UsedState,
+}
+
+/// The state of a thread that some code needs. Only that is switched for it, so less is faster.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(u8)]
+pub enum UsedState {
+    /// The general registers and the flags.
+    Registers,
+    /// Also the base of `fs`.
+    ThreadPointer,
+    /// Also the floating-point and vector state.
+    Vectors,
 }
 
 impl CodeBuffer {
@@ -46,14 +58,12 @@ impl CodeBuffer {
 
     /// Copies whole instructions that neither jump, nor call the kernel, nor depend on their address. They
     /// [are trusted](crate#trust) like the program. Returns `None` if there is no room.
-    ///
-    /// Code that uses no floating-point or vector state runs faster, because that state is not switched for it.
-    pub fn add(&mut self, code: &[u8], uses_vectors: bool) -> Option<CopiedCode> {
+    pub fn add(&mut self, code: &[u8], state: UsedState) -> Option<CopiedCode> {
         let exit = crate::context::after_copy as *const () as u64;
         let (start, bytes) = (self.0.start, [code, &JUMP, &exit.to_le_bytes()].concat());
         self.0.start = Some(start + bytes.len() as u64).filter(|end| *end <= self.0.end)?;
         // SAFETY: the addresses are in the buffer, to which no reference exists.
         unsafe { (start as *mut u8).copy_from(bytes.as_ptr(), bytes.len()) };
-        Some(CopiedCode { start, length: code.len() as u64, uses_vectors })
+        Some(CopiedCode { start, length: code.len() as u64, state })
     }
 }

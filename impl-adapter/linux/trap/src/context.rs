@@ -2,7 +2,7 @@
 //! the kernel through a real signal, or by a jump. Nothing is pushed on its stack, which in Go has no room.
 
 use crate::memory::copy_until_fault;
-use crate::{CopiedCode, check, code_buffer, cpuid, host, sharing};
+use crate::{CopiedCode, UsedState, check, code_buffer, cpuid, host, sharing};
 use crate::{Errno, Memory, OneThread, PROGRAM_AREA, Plain, Pointer};
 use libc::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, SIGVTALRM, c_int};
 use std::arch::{asm, naked_asm};
@@ -83,8 +83,8 @@ pub struct Context {
     thread_pointer: u64,
     /// Whether `cpuid` denies `rdrand`, `rdseed` and `rdpid`, if the processor can trap it.
     pub hides_random_instructions: bool,
-    /// Whether the thread runs with its own `vectors`. Otherwise the processor keeps those of the kernel.
-    switches_vectors: bool,
+    /// The state that is switched for the thread. For the rest, the processor keeps that of the kernel.
+    switched: UsedState,
     trap: Trap,
     one_thread: OneThread,
 }
@@ -111,7 +111,7 @@ impl Context {
             registers,
             thread_pointer: 0,
             hides_random_instructions: false,
-            switches_vectors: true,
+            switched: UsedState::Vectors,
             trap: Trap::Step,
             one_thread: PhantomData,
         });
@@ -171,11 +171,12 @@ impl Context {
 
     /// Runs a copy of the thread's next instructions. The thread stops after them, or before one that fails. No tick
     /// interrupts them.
+    #[inline]
     pub fn run_copy(&mut self, copy: CopiedCode) {
         let original = std::mem::replace(&mut self.registers.rip, copy.start);
-        self.switches_vectors = copy.uses_vectors;
+        self.switched = copy.state;
         self.switch_to_thread(0);
-        self.switches_vectors = true;
+        self.switched = UsedState::Vectors;
         let registers = &mut self.registers;
         if matches!(self.trap, Trap::Call { .. }) {
             [registers.rcx, registers.r11] = AFTER_COPY.each_ref().map(|it| it.load(Relaxed));
@@ -184,6 +185,7 @@ impl Context {
         registers.rip = original + (registers.rip - copy.start);
     }
 
+    #[inline]
     fn switch_to_thread(&mut self, flags: u64) {
         self.registers.flags = self.registers.flags & PROGRAM_FLAGS | FIXED_FLAGS | flags;
         self.trap = Trap::Call { is_slow: false };
@@ -254,10 +256,11 @@ unsafe extern "C" fn enter(context: *mut Context) {
         ".irp register, rbx, rbp, r12, r13, r14, r15", "push \\register", ".endr",
         "mov [rip + {stack}], rsp",
         "mov [rip + {current}], rdi",
-        "cmp byte ptr [rdi + {switches_vectors}], 0", "je 3f",
+        "cmp byte ptr [rdi + {switched}], {middle}", "jb 4f", "je 3f",
         "mov eax, {components}", "xor edx, edx", "xrstor64 [rdi]",
         "3:",
         "mov rax, [rdi + {thread_pointer}]", "wrfsbase rax",
+        "4:",
         "add rdi, {registers}",
         "mov rax, [rdi + 128]", "mov [rip + {target}], rax",
         "mov r8, [rdi]", "mov r9, [rdi + 8]", "mov r10, [rdi + 16]", "mov r11, [rdi + 24]",
@@ -279,7 +282,8 @@ unsafe extern "C" fn enter(context: *mut Context) {
         target = sym TARGET,
         components = const COMPONENTS,
         trap_flag = const TRAP_FLAG,
-        switches_vectors = const offset_of!(Context, switches_vectors),
+        switched = const offset_of!(Context, switched),
+        middle = const UsedState::ThreadPointer as u8,
         registers = const offset_of!(Context, registers),
         thread_pointer = const offset_of!(Context, thread_pointer),
     )
@@ -296,13 +300,14 @@ unsafe extern "C" fn by_jump() {
         "mov [r11 + 96], rdx", "mov [r11 + 104], rax", "mov [r11 + 112], rcx",
         "mov [r11 + 120], rsp", "mov [r11 + 128], rcx",
         "mov rsp, [rip + {stack}]", "pushfq", "pop qword ptr [r11 + 136]",
-        "cmp byte ptr [r11 - {registers} + {switches_vectors}], 0", "je {leave}",
+        "cmp byte ptr [r11 - {registers} + {switched}], {middle}", "jbe {leave}",
         "mov eax, {components}", "xor edx, edx", "xsave64 [r11 - {registers}]",
         "jmp {leave}",
         stack = sym KERNEL_STACK,
         current = sym CURRENT,
         leave = sym leave,
-        switches_vectors = const offset_of!(Context, switches_vectors),
+        switched = const offset_of!(Context, switched),
+        middle = const UsedState::ThreadPointer as u8,
         components = const COMPONENTS,
         registers = const offset_of!(Context, registers),
     )
@@ -323,14 +328,19 @@ pub(crate) unsafe extern "C" fn after_copy() {
 unsafe extern "C" fn leave() -> ! {
     naked_asm!(
         "mov rsp, [rip + {stack}]", "mov r11, [rip + {current}]",
+        "cmp byte ptr [r11 + {switched}], {middle}", "jb 2f",
         "rdfsbase rax", "mov [r11 + {thread_pointer}], rax",
         "mov rax, [rip + {own_pointer}]", "wrfsbase rax",
-        "cld", "push 0x1f80", "ldmxcsr [rsp]", "pop rax",
+        "push 0x1f80", "ldmxcsr [rsp]", "pop rax",
+        "2:",
+        "cld",
         ".irp register, r15, r14, r13, r12, rbp, rbx", "pop \\register", ".endr",
         "ret",
         stack = sym KERNEL_STACK,
         current = sym CURRENT,
         own_pointer = sym KERNEL_THREAD_POINTER,
+        switched = const offset_of!(Context, switched),
+        middle = const UsedState::ThreadPointer as u8,
         thread_pointer = const offset_of!(Context, thread_pointer),
     )
 }
@@ -374,7 +384,7 @@ unsafe extern "C" fn on_signal(
     context.registers = *registers;
     // SAFETY: Linux has saved all components there, and the kernel waits in `enter`.
     unsafe {
-        if context.switches_vectors {
+        if context.switched == UsedState::Vectors {
             let size = VECTORS_SIZE.load(Relaxed);
             context.set_vectors(std::slice::from_raw_parts(saved.fpregs.cast(), size));
         }

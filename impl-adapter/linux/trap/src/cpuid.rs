@@ -4,7 +4,7 @@
 //! a virtual machine, that makes a hand-over five times as slow. So all hosts trap it, and so does the thread of the
 //! test while it exchanges requests with them.
 
-use crate::{Errno, Registers, call_linux, host};
+use crate::{Errno, Registers, call_linux, counter, host};
 use libc::{SIGSEGV, c_int, c_void};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -28,12 +28,13 @@ pub(crate) fn trap_in_host(is_trapped: bool) {
 }
 
 /// Lets this thread of the test trap `cpuid` as the hosts do, or ends that. The instruction still works: its first use
-/// ends the trap, also in a thread that has inherited it.
-pub fn share_cpuid_trap(is_shared: bool) {
+/// ends the trap, also in a thread that has inherited it. If that is [allowed](crate::allow_counter_traps), the thread
+/// also traps `rdtsc` from its next request on.
+pub fn share_traps(is_shared: bool) {
+    let is_shared = is_shared && handles_faults();
+    counter::set_wanted(is_shared);
     // Ignore errors: they only cost time.
-    if set_trap(false).is_ok() && is_shared && handles_faults() {
-        let _ = set_trap(true);
-    }
+    let _ = set_trap(is_shared);
 }
 
 /// Installs [`on_fault`] once. Returns whether it gets the signals of this thread.
@@ -58,6 +59,9 @@ fn handles_faults() -> bool {
 /// Lets the instruction run again without the trap. Any other fault goes to the earlier action.
 unsafe extern "C" fn on_fault(signal: c_int, info: &libc::siginfo_t, frame: *mut c_void) {
     type Handler = unsafe extern "C" fn(c_int, &libc::siginfo_t, *mut c_void);
+    if counter::end_traps() && info.si_code == libc::SI_KERNEL {
+        return;
+    }
     // SAFETY: the call only asks.
     let is_trapped = unsafe { call_linux(libc::SYS_arch_prctl, &[ARCH_GET_CPUID]) } == Ok(0);
     if info.si_code == libc::SI_KERNEL && is_trapped && set_trap(false).is_ok() {
@@ -97,7 +101,9 @@ pub(crate) fn describe_processor(registers: &mut Registers, hides_random: bool) 
 /// Asks what glibc asks at each start, so that all machines inherit the answers from their template.
 pub(crate) fn cache_usual_answers() {
     let with_parts = [(4, 5), (7, 2), (0xb, 2), (0xd, 8)];
-    let plain = [0, 1, 2, 0x14, 0x19, 0x8000_0000, 0x8000_0001, 0x8000_0007, 0x8000_0008];
+    let plain = [0, 1, 2, 0x14, 0x19, 0x8000_0000, 0x8000_0001]
+        .into_iter()
+        .chain(0x8000_0005..=0x8000_0008);
     for (leaf, parts) in with_parts.into_iter().chain(plain.map(|leaf| (leaf, 1))) {
         (0..parts).for_each(|part| _ = cached_answer(leaf, part));
     }

@@ -1,7 +1,7 @@
 //! The real processes of one machine, one for each address space of its programs. They share the
 //! kernel's memory, its stack and its descriptors. One of them runs the kernel, and the others wait.
 
-use crate::{Errno, PROGRAM_AREA, Runner, TICK_MILLISECONDS, call_linux};
+use crate::{Errno, PROGRAM_AREA, Runner, TICK_MILLISECONDS, call_linux, dispatch_calls_outside};
 use libc::{SYS_futex, SYS_prctl, pid_t};
 use std::sync::atomic::{AtomicI32, AtomicU64, Ordering::SeqCst};
 
@@ -95,14 +95,11 @@ pub(crate) unsafe fn begin_machine() -> Result<(), Errno> {
 /// # Safety
 /// The process must have the kernel's signal handlers.
 unsafe fn prepare() -> Result<pid_t, Errno> {
-    const PR_SET_SYSCALL_USER_DISPATCH: u64 = 59;
-    let own_code = PROGRAM_AREA.end..1 << 63;
     let timer = [0, TICK_MILLISECONDS * 1000, 0, TICK_MILLISECONDS * 1000];
     // SAFETY: both signals have handlers, and Linux only reads `timer`.
     unsafe {
         call_linux(SYS_prctl, &[libc::PR_SET_PDEATHSIG as u64, libc::SIGKILL as u64])?;
-        let size = own_code.end - own_code.start;
-        call_linux(SYS_prctl, &[PR_SET_SYSCALL_USER_DISPATCH, 1, own_code.start, size])?;
+        dispatch_calls_outside(Some(PROGRAM_AREA.end..1 << 63))?;
         call_linux(libc::SYS_setitimer, &[libc::ITIMER_VIRTUAL as u64, timer.as_ptr() as u64])?;
         call_linux(libc::SYS_getpid, &[]).map(|id| id as pid_t)
     }

@@ -17,9 +17,11 @@
 
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 
+mod allocator;
 mod checkpoint;
 mod code_buffer;
 mod context;
+mod counter;
 mod cpuid;
 mod descriptors;
 mod failures;
@@ -30,10 +32,12 @@ mod runner;
 mod sharing;
 mod template;
 
+pub use allocator::ExceptInKernels;
 pub use checkpoint::{Checkpoint, copy_content};
-pub use code_buffer::{CodeBuffer, CopiedCode};
+pub use code_buffer::{CodeBuffer, CopiedCode, UsedState};
 pub use context::{Context, Fault, Registers, TICK_MILLISECONDS, Trap, jump_to_kernel};
-pub use cpuid::share_cpuid_trap;
+pub use counter::{MachinePipe, allow_counter_traps};
+pub use cpuid::share_traps;
 pub use host::Host;
 pub use memory::{
     Backing, Memory, PAGE, PROGRAM_AREA, Pages, Plain, Pointer, bytes_of, from_bytes,
@@ -45,6 +49,7 @@ pub use template::{ProcessGroup, Template, ignoring_interrupts, set_patient};
 use std::arch::naked_asm;
 use std::io;
 use std::marker::PhantomData;
+use std::ops::Range;
 
 /// An error number of Linux, such as `EAGAIN`.
 pub type Errno = i32;
@@ -90,6 +95,23 @@ unsafe extern "C" fn system_call() {
     naked_asm!("syscall", "ret")
 }
 
+/// The address that Linux reports for the calls of [`call_linux`].
+fn exempt_address() -> u64 {
+    system_call as *const () as u64 + 2
+}
+
+/// Turns this thread's system calls into `SIGSYS`, apart from those at these addresses. `None` ends that.
+///
+/// # Safety
+/// The signal must have a handler.
+unsafe fn dispatch_calls_outside(exempt: Option<Range<u64>>) -> Result<(), Errno> {
+    const PR_SET_SYSCALL_USER_DISPATCH: u64 = 59;
+    let [mode, start, size] = exempt.map_or([0; 3], |it| [1, it.start, it.end - it.start]);
+    // SAFETY: the caller vouches for the handler.
+    unsafe { call_linux(libc::SYS_prctl, &[PR_SET_SYSCALL_USER_DISPATCH, mode, start, size]) }
+        .map(drop)
+}
+
 /// An instruction of a seccomp filter, with the distances of its jumps.
 const fn instruction(code: u32, value: u32, if_true: u8, if_false: u8) -> libc::sock_filter {
     libc::sock_filter { code: code as u16, k: value, jt: if_true, jf: if_false }
@@ -101,7 +123,7 @@ fn filter_calls(numbers: &[i64], action: u32) -> Result<(), Errno> {
     // The offsets are those of `struct seccomp_data`: 0 for the number, and 8 for the address.
     let load = |offset| instruction(BPF_LD | BPF_W | BPF_ABS, offset, 0, 0);
     let allow = instruction(BPF_RET, SECCOMP_RET_ALLOW, 0, 0);
-    let exempt = system_call as *const () as u64 + 2;
+    let exempt = exempt_address();
     let mut filter = vec![load(0)];
     for (index, number) in numbers.iter().enumerate() {
         let distance = (numbers.len() - index) as u8;

@@ -4,7 +4,7 @@
 use crate::memory::{DATA_AREAS, HAS_DATA_AREAS};
 use crate::template::{FOLDER_VARIABLE, Reply, TEMPLATE_NAME};
 use crate::{Host, Memory, OneThread, PAGE, PROGRAM_AREA, call_linux, check, filter_calls};
-use crate::{code_buffer, context, cpuid, descriptors, guest, host, sharing};
+use crate::{allocator, code_buffer, context, cpuid, descriptors, guest, host, sharing};
 use libc::{c_char, c_int};
 use std::ffi::CStr;
 use std::fs::File;
@@ -65,7 +65,9 @@ unsafe extern "C" fn take_over(count: c_int, arguments: Arguments, environment: 
         let mut signal_stack = MaybeUninit::<[u8; SIGNAL_STACK_SIZE]>::uninit();
         // SAFETY: this function never returns, so the array lives on. `Template::spawn` has passed the
         // offset of a kernel. The kernel's stack is new, and the rest of this one becomes the private stack.
+        // No earlier constructor allocates through Rust.
         unsafe {
+            allocator::switch_to_libc();
             let stack = prepare(signal_stack.as_mut_ptr().cast())
                 .unwrap_or_else(|reason| Runner(PhantomData).refuse(&reason));
             std::arch::asm!(

@@ -2,6 +2,7 @@
 
 use super::breakpoints::ArmedStalls;
 use super::shortcuts::{STUBS_SIZE, Shortcuts};
+use super::stepper::KeptStepper;
 use schism_linux_trap::{Errno, PAGE, PROGRAM_AREA, Pages, Pointer};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -131,6 +132,7 @@ pub(super) struct AddressSpace {
     pub heap_end: u64,
     pub shortcuts: Shortcuts,
     pub stalls: ArmedStalls,
+    pub stepper: KeptStepper,
     /// The real `/proc/self/pagemap` of its host, from the first time that it is needed.
     pub page_map: Option<Rc<File>>,
     /// Whether a file on the node's disk was ever mapped for writing.

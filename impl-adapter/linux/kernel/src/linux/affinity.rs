@@ -3,7 +3,7 @@
 
 use super::Kernel;
 use rustix::thread::{CpuSet, Pid, sched_getaffinity, sched_getcpu, sched_setaffinity};
-use schism_linux_trap::{set_patient, share_cpuid_trap};
+use schism_linux_trap::{set_patient, share_traps};
 use std::cell::Cell;
 
 /// In each period of this many requests, Linux may move the thread to an idle processor during the first ones.
@@ -36,7 +36,7 @@ pub(super) fn bind_thread() -> Option<usize> {
         sched_setaffinity(None, &only(processor)).ok()?;
         BINDING.set(Some((processor, allowed)));
         IS_PATIENT.set(set_patient(true));
-        share_cpuid_trap(true);
+        share_traps(true);
     }
     BINDING.get().map(|(processor, _)| processor)
 }
@@ -46,7 +46,7 @@ pub(super) fn release_thread() {
     if let Some((_, allowed)) = BINDING.take() {
         // Ignore errors: they only cost time.
         let _ = sched_setaffinity(None, &allowed);
-        share_cpuid_trap(false);
+        share_traps(false);
     }
     if IS_PATIENT.take() {
         set_patient(false);

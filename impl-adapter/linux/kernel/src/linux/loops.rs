@@ -51,7 +51,7 @@ impl Kernel {
             let examine = || {
                 // Most threads that a tick interrupts are in no such loop.
                 if ticks > 0 {
-                    self.find_repeated_registers()?;
+                    self.with_stepper(Kernel::find_repeated_registers)?;
                     self.futile_ticks = ticks;
                 }
                 self.find_loop()
@@ -170,20 +170,18 @@ impl Kernel {
 
     /// Like [`Kernel::step_thread`], but mostly without a signal.
     fn step_with(&mut self, stepper: &mut Stepper) -> Result<(), NoLoop> {
-        match self.run_steps(stepper, 1, &[]) {
-            (_, Trap::Step) => Ok(()),
-            (_, trap) => Err(NoLoop::Trap(trap)),
-        }
+        let (_, trap) = self.run_steps(stepper, 1, &[]);
+        trap.map_or(Ok(()), |trap| Err(NoLoop::Trap(trap)))
     }
 
     /// A quick test that each loop of [`Kernel::find_loop`] passes.
-    fn find_repeated_registers(&mut self) -> Result<(), NoLoop> {
-        let (mut stepper, mut seen) = (Stepper::new(self.memory), BTreeSet::new());
+    fn find_repeated_registers(&mut self, stepper: &mut Stepper) -> Result<(), NoLoop> {
+        let mut seen = BTreeSet::new();
         let (period, mut done) = (PERIOD_MAX as u32, 0);
         while done < 3 * period {
-            match self.run_steps(&mut stepper, period, &[]) {
-                (steps, Trap::Step) => done += steps.all,
-                (_, trap) => return Err(NoLoop::Trap(trap)),
+            match self.run_steps(stepper, period, &[]) {
+                (steps, None) => done += steps.all,
+                (_, Some(trap)) => return Err(NoLoop::Trap(trap)),
             }
             // In the first round, the thread may stop at other places than in the later ones.
             if seen.insert(self.threads.current().context.registers) && done > 2 * period {
@@ -198,7 +196,7 @@ impl Kernel {
         // A signal has then saved the state, in the same way as for all later steps.
         self.step_thread()?;
         let first = self.state();
-        let (mut round, stepper) = (vec![first.0], &mut Stepper::single(self.memory));
+        let (mut round, stepper) = (vec![first.0], &mut self.single_stepper());
         loop {
             self.step_with(stepper)?;
             let registers = self.threads.current().context.registers;

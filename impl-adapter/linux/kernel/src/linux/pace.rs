@@ -5,7 +5,7 @@
 //! A program that measures its own speed has few and long rounds. So a *streak*, in which a thread reads the clock at
 //! only one or two places, is counted earlier and for longer.
 
-use super::stepper::{Stepper, Steps};
+use super::stepper::Steps;
 use super::{Kernel, MICROSECOND};
 use crate::Nanoseconds;
 use crate::version::KernelBehaviour;
@@ -206,15 +206,18 @@ impl Kernel {
         } else if self.threads.current().pace.count.is_none() {
             return self.run_code(false, reserved);
         }
-        let mut stepper = Stepper::new(self.memory);
-        while let Some(steps_left) = self.threads.current().pace.steps_left() {
-            let (steps, trap) = self.run_steps(&mut stepper, steps_left, reserved);
-            let thread = self.threads.current();
-            thread.pace.note_steps(steps);
-            if !matches!(trap, Trap::Step) || reserved.contains(&thread.context.registers.rip) {
-                return trap;
+        self.with_stepper(|kernel, stepper| {
+            while let Some(steps_left) = kernel.threads.current().pace.steps_left() {
+                let (steps, trap) = kernel.run_steps(stepper, steps_left, reserved);
+                let thread = kernel.threads.current();
+                thread.pace.note_steps(steps);
+                if let Some(trap) = trap {
+                    return trap;
+                } else if reserved.contains(&thread.context.registers.rip) {
+                    break;
+                }
             }
-        }
-        Trap::Step
+            Trap::Step
+        })
     }
 }

@@ -4,7 +4,7 @@
 use super::Kernel;
 use super::address_space::Region;
 use super::loader::{Executable, find_opcode};
-use iced_x86::Mnemonic;
+use iced_x86::{Decoder, DecoderOptions, Mnemonic};
 use schism_linux_trap::{Pointer, Registers, from_bytes};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -17,7 +17,16 @@ const INVALID_OPCODE: u8 = 0xff;
 const OPERANDS: u8 = 0xf0;
 
 /// For each file by its number, the offsets of the bytes to replace.
-pub(super) type Places = BTreeMap<u64, Rc<[u64]>>;
+pub(super) struct Places(BTreeMap<u64, Rc<[u64]>>);
+
+impl Places {
+    /// Also builds the tables of the decoder, which takes as long as starting a small program. A template calls this,
+    /// so all of its machines inherit them.
+    pub(super) fn new() -> Places {
+        std::hint::black_box(Decoder::new(64, &[], DecoderOptions::NONE));
+        Places(BTreeMap::new())
+    }
+}
 
 /// The offsets of all bytes in the code that look like the opcode. Most are parts of other instructions.
 fn find_candidates(executable: &Executable) -> Vec<u64> {
@@ -89,7 +98,7 @@ impl Kernel {
         if source.path.starts_with(crate::FOLDER) || region.own_file.is_some() {
             return search().map(Rc::from);
         }
-        if let Some(known) = self.random_places.get(&source.number) {
+        if let Some(known) = self.random_places.0.get(&source.number) {
             return Some(Rc::clone(known));
         }
         let data = file.metadata().ok()?;
@@ -109,7 +118,7 @@ impl Kernel {
                 places.into()
             }
         };
-        self.random_places.insert(source.number, Rc::clone(&places));
+        self.random_places.0.insert(source.number, Rc::clone(&places));
         Some(places)
     }
 

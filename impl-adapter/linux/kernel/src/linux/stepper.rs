@@ -10,7 +10,7 @@ use iced_x86::{
     InstructionInfoFactory, Mnemonic, OpKind, Register,
 };
 use schism_linux_trap::{
-    CodeBuffer, Context, CopiedCode, Memory, PROGRAM_AREA, Pointer, Registers, Trap,
+    CodeBuffer, Context, CopiedCode, Memory, PROGRAM_AREA, Pointer, Registers, Trap, UsedState,
 };
 use std::collections::BTreeMap;
 
@@ -18,7 +18,9 @@ use std::collections::BTreeMap;
 type Source = [u8; 64];
 
 /// The number of entries in [`Stepper::recent`].
-const RECENT_BLOCKS: usize = 2048;
+const RECENT_BLOCKS: usize = 4096;
+/// A stepper that has translated more blocks is not used again.
+const KEPT_BLOCKS_MAX: u32 = 4096;
 
 /// How far a thread has come.
 #[derive(Clone, Copy, Default)]
@@ -48,18 +50,44 @@ enum Block {
     Other(Instruction),
 }
 
-/// The blocks that a thread has run since its last call.
+struct Translation {
+    start: u64,
+    /// The last [epoch](Stepper::epoch) in which the code was known to be executable, and to have this source.
+    epoch: u64,
+    /// Whether the code can change only between epochs.
+    is_constant: bool,
+    block: Block,
+    /// The number of bytes of the source that are executable.
+    length: usize,
+    source: Source,
+}
+
+/// The blocks that have run in an address space. Their copies are in the buffer of its host.
 pub(super) struct Stepper {
     buffer: CodeBuffer,
-    /// Each has its address.
-    blocks: Vec<(u64, Source, Block)>,
-    /// The index of the latest block at each address.
+    translations: Vec<Translation>,
+    /// The index of the latest translation at each address.
     indexes: BTreeMap<u64, u32>,
     /// A cache of those, by the low bits of the address.
     recent: Vec<u32>,
+    /// Changes whenever the kernel may have changed the program's code or mappings.
+    epoch: u64,
+    /// The number of blocks so far, including those that were replaced.
+    translated: u32,
     info: InstructionInfoFactory,
     /// Whether each block is one step.
     is_single: bool,
+}
+
+/// The stepper of an address space between two uses. Most counts are short and pass the same code, so they would
+/// otherwise spend their time on translations. A clone is empty, because it belongs to another host.
+#[derive(Default)]
+pub(super) struct KeptStepper(Option<Box<Stepper>>);
+
+impl Clone for KeptStepper {
+    fn clone(&self) -> KeptStepper {
+        KeptStepper(None)
+    }
 }
 
 /// Whether an instruction goes on with the next one, and does the same in a copy as in a single step.
@@ -94,6 +122,20 @@ fn uses_vectors(instruction: &Instruction) -> bool {
     ];
     instruction.mnemonic() == Mnemonic::Wait
         || !instruction.cpuid_features().iter().all(|it| INTEGER_FEATURES.contains(it))
+}
+
+fn used_state(instruction: &Instruction) -> UsedState {
+    let mut operands = (0..instruction.op_count()).map(|index| instruction.op_register(index));
+    if uses_vectors(instruction) {
+        UsedState::Vectors
+    } else if instruction.segment_prefix() == Register::FS
+        || instruction.mnemonic() == Mnemonic::Lfs
+        || operands.any(|register| register == Register::FS)
+    {
+        UsedState::ThreadPointer
+    } else {
+        UsedState::Registers
+    }
 }
 
 /// Whether this is `rep movs` or `rep stos`.
@@ -162,6 +204,7 @@ fn take_branch(branch: &Instruction, registers: &mut Registers, memory: Memory) 
 
 impl Block {
     /// Returns `None` if the next instruction needs a real step.
+    #[inline]
     fn run(&self, context: &mut Context, memory: Memory, steps_max: u32) -> Option<Steps> {
         let (start, repeats) = (context.registers.rip, context.registers.rcx);
         let steps = match *self {
@@ -192,36 +235,27 @@ impl Block {
 }
 
 impl Stepper {
-    pub(super) fn new(memory: Memory) -> Stepper {
-        let (buffer, info) = (CodeBuffer::new(memory), InstructionInfoFactory::new());
-        let recent = vec![0; RECENT_BLOCKS];
+    fn new(memory: Memory, is_single: bool) -> Stepper {
         Stepper {
-            buffer,
-            blocks: Vec::new(),
+            buffer: CodeBuffer::new(memory),
+            translations: Vec::new(),
             indexes: BTreeMap::new(),
-            recent,
-            info,
-            is_single: false,
+            recent: vec![0; RECENT_BLOCKS],
+            epoch: 0,
+            translated: 0,
+            info: InstructionInfoFactory::new(),
+            is_single,
         }
     }
 
-    /// A stepper that stops after each step. It leaves the vector state to real steps, so that is always saved in the
-    /// same way.
-    pub(super) fn single(memory: Memory) -> Stepper {
-        Stepper { is_single: true, ..Stepper::new(memory) }
-    }
-
-    /// The block at an address, unless its code has changed.
-    fn find(&mut self, start: u64, source: &Source) -> Option<&Block> {
-        let block_at = |index: u32| {
-            let (address, known, block) = self.blocks.get(index as usize)?;
-            (*address == start && known == source).then_some(block)
-        };
+    /// The index of the latest translation at an address.
+    #[inline]
+    fn find(&mut self, start: u64) -> Option<usize> {
         let recent = &mut self.recent[start as usize % RECENT_BLOCKS];
-        block_at(*recent).or_else(|| {
+        if self.translations.get(*recent as usize)?.start != start {
             *recent = *self.indexes.get(&start)?;
-            block_at(*recent)
-        })
+        }
+        Some(*recent as usize)
     }
 
     /// Lets the only instruction of `code` use a free register in place of `rip`, as Linux's uprobes do.
@@ -245,12 +279,12 @@ impl Stepper {
         let mut decoder = Decoder::with_ip(64, code, start, DecoderOptions::NONE);
         let first = decoder.decode();
         if fills_memory(&first) && !self.is_single {
-            return self.buffer.add(&code[..first.len()], false).map(Block::Repeated);
+            return self.buffer.add(&code[..first.len()], used_state(&first)).map(Block::Repeated);
         } else if !is_straight(&first) || self.is_single && uses_vectors(&first) {
             return Some(Block::Other(first));
         }
         let (mut code, mut ends, mut base) = (code.to_vec(), 1_u64 << (first.len() - 1), None);
-        let mut has_vectors = uses_vectors(&first);
+        let mut state = used_state(&first);
         if first.is_ip_rel_memory_operand() {
             base = self.replace_rip(&mut code[..first.len()]);
             if base.is_none() {
@@ -260,55 +294,101 @@ impl Stepper {
             let fits = |it: &Instruction| is_straight(it) && !it.is_ip_rel_memory_operand();
             for next in decoder.iter().take_while(fits) {
                 ends |= 1 << (next.next_ip() - start - 1);
-                has_vectors |= uses_vectors(&next);
+                state = state.max(used_state(&next));
             }
         }
-        let copy = self.buffer.add(&code[..=ends.ilog2() as usize], has_vectors)?;
+        let copy = self.buffer.add(&code[..=ends.ilog2() as usize], state)?;
         Some(Block::Straight { copy, ends, base })
     }
 }
 
 impl Kernel {
+    /// Lends the stepper of the running program to `action`, which may only run steps.
+    pub(super) fn with_stepper<T>(
+        &mut self,
+        action: impl FnOnce(&mut Kernel, &mut Stepper) -> T,
+    ) -> T {
+        let kept = self.space.stepper.0.take();
+        let mut stepper = kept.unwrap_or_else(|| Box::new(Stepper::new(self.memory, false)));
+        stepper.epoch += 1;
+        let result = action(self, &mut stepper);
+        self.space.stepper.0 = (stepper.translated <= KEPT_BLOCKS_MAX).then_some(stepper);
+        result
+    }
+
+    /// A stepper that stops after each step. It leaves the vector state to real steps, so that is always saved in the
+    /// same way.
+    pub(super) fn single_stepper(&mut self) -> Stepper {
+        // The new one overwrites its copies.
+        self.space.stepper.0 = None;
+        Stepper::new(self.memory, true)
+    }
+
     /// Runs some instructions of the current thread, and counts at most `steps_max` steps. No tick interrupts them, and
-    /// they end before a breakpoint. The stepper stays valid while the trap is [`Trap::Step`].
+    /// they end before a breakpoint. Also returns their trap, unless that is [`Trap::Step`] and the stepper may go on.
+    #[inline(always)]
     pub(super) fn run_steps(
         &mut self,
         stepper: &mut Stepper,
         steps_max: u32,
         reserved: &[u64],
-    ) -> (Steps, Trap) {
+    ) -> (Steps, Option<Trap>) {
         if !self.is_debugged()
             && let Some(steps) = self.run_block(stepper, steps_max)
         {
-            return (steps, Trap::Step);
+            return (steps, None);
         }
+        // A real step can pass a probe, which is then removed.
+        stepper.epoch += 1;
         let before = self.threads.current().context.registers.rip;
-        let trap = self.run_code(true, reserved);
+        let trap = Some(self.run_code(true, reserved)).filter(|it| !matches!(it, Trap::Step));
         (Steps::one(self.threads.current().context.registers.rip != before), trap)
     }
 
     fn run_block(&mut self, stepper: &mut Stepper, steps_max: u32) -> Option<Steps> {
-        let (context, memory) = (&mut self.threads.current().context, self.memory);
-        let start = context.registers.rip;
-        // Probes and compilers at run time change code.
-        let source: Source = memory.read(Pointer::new(start)).ok()?;
-        if let Some(block) = stepper.find(start, &source) {
-            return block.run(context, memory, steps_max);
-        }
+        let start = self.threads.current().context.registers.rip;
+        let found = stepper.find(start);
+        let is_current = |index: &usize| {
+            let known = &stepper.translations[*index];
+            // Compilers at run time change code without a call.
+            let is_unchanged = || self.memory.read(Pointer::new(start)) == Ok(known.source);
+            known.epoch == stepper.epoch && (known.is_constant || is_unchanged())
+        };
+        let index = found.filter(is_current).or_else(|| self.update_translation(stepper, start))?;
+        let block = &stepper.translations[index].block;
+        block.run(&mut self.threads.current().context, self.memory, steps_max)
+    }
+
+    /// Translates the code at an address if it is new or has changed, and returns the index of its translation.
+    #[inline(never)]
+    fn update_translation(&self, stepper: &mut Stepper, start: u64) -> Option<usize> {
+        let source: Source = self.memory.read(Pointer::new(start)).ok()?;
         let region = self.space.region_at(Pointer::new(start));
-        let end = region.filter(|it| it.protection & libc::PROT_EXEC != 0)?.pages.end();
-        let length = end.min(PROGRAM_AREA.end).saturating_sub(start) as usize;
-        let Some(block) = stepper.translate(start, &source[..length.min(source.len())]) else {
-            *stepper = Stepper { is_single: stepper.is_single, ..Stepper::new(memory) };
+        let region = region.filter(|it| it.protection & libc::PROT_EXEC != 0)?;
+        let room = region.pages.end().min(PROGRAM_AREA.end).saturating_sub(start);
+        let length = source.len().min(room as usize);
+        // Another mapping may let the program write to shared memory, and to its own files.
+        let is_constant = !region.is_writable() && !region.is_shared && region.own_file.is_none();
+        let (epoch, found) = (stepper.epoch, stepper.find(start));
+        if let Some(known) = found.map(|index| &mut stepper.translations[index])
+            && (known.length, known.source) == (length, source)
+        {
+            (known.epoch, known.is_constant) = (epoch, is_constant);
+            return found;
+        }
+        let Some(block) = stepper.translate(start, &source[..length]) else {
+            *stepper = Stepper::new(self.memory, stepper.is_single);
             return None;
         };
-        let steps = block.run(context, memory, steps_max);
-        // A block whose code has changed is replaced.
-        let index = *stepper.indexes.entry(start).or_insert(stepper.blocks.len() as u32);
-        match stepper.blocks.get_mut(index as usize) {
-            Some(old) => *old = (start, source, block),
-            None => stepper.blocks.push((start, source, block)),
+        stepper.translated = stepper.translated.saturating_add(1);
+        let new = Translation { start, epoch, is_constant, block, length, source };
+        match found {
+            Some(index) => stepper.translations[index] = new,
+            None => {
+                stepper.indexes.insert(start, stepper.translations.len() as u32);
+                stepper.translations.push(new);
+            }
         }
-        steps
+        stepper.find(start)
     }
 }

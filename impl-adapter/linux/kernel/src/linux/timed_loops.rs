@@ -12,7 +12,6 @@
 
 use super::arguments::Call;
 use super::pace::INSTRUCTIONS_PER_NANOSECOND;
-use super::stepper::Stepper;
 use super::{Kernel, MICROSECOND, SECOND};
 use crate::Nanoseconds;
 use libc::{SYS_clock_gettime, SYS_getrusage, SYS_gettimeofday, SYS_time};
@@ -180,27 +179,32 @@ impl Kernel {
     /// Like [`Kernel::run_code`] without steps, but it also returns at the end of the count, and before a `reserved`
     /// address.
     pub(super) fn count_round(&mut self, reserved: &[u64]) -> Trap {
-        let mut stepper = Stepper::new(self.memory);
         let Some(mut round) = self.threads.current().timed_loop.round.take() else {
             return Trap::Step;
         };
-        let (mut trap, mut last_target) = (Trap::Step, 0);
-        while matches!(trap, Trap::Step) && round.is_counting() {
-            let from = self.threads.current().context.registers.rip;
-            let steps;
-            (steps, trap) = self.run_steps(&mut stepper, round.steps_max - round.steps, reserved);
-            let to = self.threads.current().context.registers.rip;
-            round.steps += steps.all;
-            if to < from && matches!(trap, Trap::Step) {
-                round.jumps += 1;
-                if std::mem::replace(&mut last_target, to) != to {
-                    round.targets.insert(to);
+        let trap = self.with_stepper(|kernel, stepper| {
+            let mut last_target = 0;
+            while round.is_counting() {
+                let from = kernel.threads.current().context.registers.rip;
+                let (steps, trap) =
+                    kernel.run_steps(stepper, round.steps_max - round.steps, reserved);
+                round.steps += steps.all;
+                if let Some(trap) = trap {
+                    return trap;
+                }
+                let to = kernel.threads.current().context.registers.rip;
+                if to < from {
+                    round.jumps += 1;
+                    if std::mem::replace(&mut last_target, to) != to {
+                        round.targets.insert(to);
+                    }
+                }
+                if reserved.contains(&to) {
+                    break;
                 }
             }
-            if reserved.contains(&to) {
-                break;
-            }
-        }
+            Trap::Step
+        });
         self.threads.current().timed_loop.round = Some(round);
         trap
     }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/mman.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -114,6 +115,25 @@ static void extrapolate(void) {
     printf("%ld\n", done);
 }
 
+/* Keeps changing two functions while it watches the clock. Only the page of the first is writable while it runs. */
+static void rewrite_code(void) {
+    static __thread int wrong;
+    const int code = PROT_READ | PROT_EXEC;
+    unsigned char *pages = mmap(NULL, 8192, code | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    for (int round = 0; round < 6000; round++) {
+        unsigned char *page = pages + round / 3000 * 4096;
+        now();
+        for (int value = 0; value < 3; value++) {
+            if (page != pages) mprotect(page, 4096, PROT_READ | PROT_WRITE);
+            /* mov eax, value; ret */
+            memcpy(page, (unsigned char[]){0xb8, value, 0, 0, 0, 0xc3}, 6);
+            if (page != pages) mprotect(page, 4096, code);
+            wrong += ((int (*volatile)(void))page)() != value;
+        }
+    }
+    printf("%d wrong results\n", wrong);
+}
+
 int main(int count, char **words) {
     if (!strcmp(words[1], "timed-50us")) time_itself(now, 50e-6, 0);
     if (!strcmp(words[1], "timed-between-calls")) time_itself(now, 50e-6, 1);
@@ -124,6 +144,7 @@ int main(int count, char **words) {
     if (!strcmp(words[1], "cpu-benchmark")) measure_speed(cpu_time);
     if (!strcmp(words[1], "counter-benchmark")) measure_speed(counter);
     if (!strcmp(words[1], "varied")) work_in_many_ways();
+    if (!strcmp(words[1], "rewrites")) rewrite_code();
     pthread_t thread;
     if (!strcmp(words[1], "random")) random_numbers();
     if (!strcmp(words[1], "timed")) work_for_a_while();

@@ -5,6 +5,7 @@ use schism_linux_kernel::{
     Boot, Command, Ending, FOLDER, Limits, Machine, exhausts_computer, find_difference,
 };
 use std::cell::Cell;
+use std::io::Write;
 
 /// Runs a part with each seed.
 fn simulate_part<const N: usize>(part: &str, limits: Limits, seeds: [u64; N]) -> [Run; N] {
@@ -85,12 +86,31 @@ fn counted_instructions_have_their_native_results() {
 }
 
 #[test]
+fn counted_instructions_follow_the_changes_of_their_code() {
+    let [run] = simulate_part("rewrites", Limits::default(), [1]);
+    assert_eq!(run.lines, ["0 wrong results"], "{run:?}");
+}
+
+#[test]
 fn threads_that_share_the_trap_of_cpuid_can_still_use_it() {
     let features = || std::arch::x86_64::__cpuid(1).ecx;
     let before = features();
-    schism_linux_trap::share_cpuid_trap(true);
+    schism_linux_trap::share_traps(true);
     let inherited = std::thread::scope(|scope| scope.spawn(features).join().unwrap());
     assert_eq!([features(), inherited], [before; 2]);
+}
+
+#[test]
+fn a_thread_that_shares_the_trap_of_rdtsc_can_read_it_and_start_processes() {
+    schism_linux_trap::allow_counter_traps();
+    schism_linux_trap::share_traps(true);
+    let mut pipe = schism_linux_trap::MachinePipe(tempfile::tempfile().unwrap());
+    pipe.write_all(b"request").unwrap();
+    // The vDSO reads the counter.
+    assert!(std::time::UNIX_EPOCH.elapsed().is_ok());
+    pipe.write_all(b"request").unwrap();
+    assert!(std::process::Command::new("true").status().unwrap().success());
+    schism_linux_trap::share_traps(false);
 }
 
 #[test]
