@@ -26,6 +26,7 @@ const HEADER: usize = 512;
 const RDTSC: &[u8] = &[0x0f, 0x31];
 const RDTSCP: &[u8] = &[0x0f, 0x01, 0xf9];
 const CPUID: &[u8] = &[0x0f, 0xa2];
+const JUMP_TO_R11: [u8; 3] = [0x41, 0xff, 0xe3];
 
 crate::plain_struct! {
     /// The general registers, in the order of `struct sigcontext`.
@@ -185,6 +186,18 @@ impl Context {
         registers.rip = original + (registers.rip - copy.start);
     }
 
+    /// Carries out the next instruction if it is the last one of [`jump_to_kernel`]. A step would cost a signal.
+    pub fn take_jump_to_kernel(&mut self, memory: Memory) -> Option<Trap> {
+        let registers = &mut self.registers;
+        let is_next = registers.r11 == by_jump as *const () as u64
+            && memory.read(Pointer::new(registers.rip)) == Ok(JUMP_TO_R11);
+        is_next.then(|| {
+            registers.flags = registers.flags & PROGRAM_FLAGS | FIXED_FLAGS;
+            (registers.rip, registers.r11) = (registers.rcx, registers.flags);
+            Trap::Call { is_slow: false }
+        })
+    }
+
     #[inline]
     fn switch_to_thread(&mut self, flags: u64) {
         self.registers.flags = self.registers.flags & PROGRAM_FLAGS | FIXED_FLAGS | flags;
@@ -245,7 +258,7 @@ pub fn jump_to_kernel(back: Pointer<u8>) -> Vec<u8> {
     let entry = by_jump as *const () as u64;
     // mov rcx, back; mov r11, entry; jmp r11. The instruction overwrites both registers, too.
     let back = back.address().to_le_bytes();
-    [&[0x48, 0xb9][..], &back, &[0x49, 0xbb], &entry.to_le_bytes(), &[0x41, 0xff, 0xe3]].concat()
+    [&[0x48, 0xb9][..], &back, &[0x49, 0xbb], &entry.to_le_bytes(), &JUMP_TO_R11].concat()
 }
 
 /// Runs a thread, and returns when it reaches [`leave`]. Only `iretq` can set the trap flag for the first

@@ -338,8 +338,19 @@ impl Kernel {
         {
             return (steps, None);
         }
+        self.run_other_step(stepper, reserved)
+    }
+
+    /// Runs an instruction that has no block.
+    #[inline(never)]
+    fn run_other_step(&mut self, stepper: &mut Stepper, reserved: &[u64]) -> (Steps, Option<Trap>) {
         // A real step can pass a probe, which is then removed.
         stepper.epoch += 1;
+        if !self.is_debugged()
+            && let Some(call) = self.threads.current().context.take_jump_to_kernel(self.memory)
+        {
+            return (Steps::one(true), Some(call));
+        }
         let before = self.threads.current().context.registers.rip;
         let trap = Some(self.run_code(true, reserved)).filter(|it| !matches!(it, Trap::Step));
         (Steps::one(self.threads.current().context.registers.rip != before), trap)
