@@ -4,14 +4,29 @@
 //! 64 KiB separately. A scattered heap makes forks and checkpoints slow, and each life touches many new pages.
 
 use std::alloc::{GlobalAlloc, Layout, System};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-static IS_KERNEL: AtomicBool = AtomicBool::new(false);
+/// No atomic, because a caller that is not fully optimised would call a function for each load.
+static mut IS_KERNEL: bool = false;
+
+/// Smaller blocks come from the heap, and this much of the heap stays mapped when it is free. With the defaults of
+/// libc, each large message would cause new page faults.
+const REUSED_BYTES: libc::c_int = 4 << 20;
 
 /// # Safety
-/// The process must not have allocated anything.
+/// The process must have one thread, and must not have allocated anything.
 pub(crate) unsafe fn switch_to_libc() {
-    IS_KERNEL.store(true, Relaxed);
+    // SAFETY: no other thread exists. If libc refuses a setting, that only costs time.
+    unsafe {
+        IS_KERNEL = true;
+        libc::mallopt(libc::M_MMAP_THRESHOLD, REUSED_BYTES);
+        libc::mallopt(libc::M_TRIM_THRESHOLD, REUSED_BYTES);
+    }
+}
+
+/// Unmaps the free pages of the heap, so that no checkpoint copies them.
+pub(crate) fn release_free_pages() {
+    // SAFETY: the call changes no block that is in use.
+    unsafe { libc::malloc_trim(0) };
 }
 
 /// A global allocator that uses `A` in all processes but those of kernels.
@@ -21,9 +36,10 @@ macro_rules! forward {
     ($(fn $name:ident($($argument:ident: $kind:ty),+) $(-> $result:ty)?;)+) => {$(
         #[inline]
         unsafe fn $name(&self, $($argument: $kind),+) $(-> $result)? {
-            // SAFETY: the caller vouches for the arguments, and each block came from the same allocator.
+            // SAFETY: the caller vouches for the arguments, and each block came from the same allocator. The flag
+            // changes only before a second thread exists.
             unsafe {
-                if IS_KERNEL.load(Relaxed) {
+                if IS_KERNEL {
                     System.$name($($argument),+)
                 } else {
                     self.0.$name($($argument),+)

@@ -128,6 +128,7 @@ pub(crate) fn share_kernel(_: Runner) -> io::Result<()> {
     if std::fs::read_dir("/proc/self/task")?.count() != 1 {
         return Err(io::Error::other("it has more than one thread"));
     }
+    crate::allocator::release_free_pages();
     if allows_checkpoints() {
         DESCRIPTOR.store(create_file()?.into_raw_fd(), Relaxed);
     }
