@@ -8,18 +8,17 @@ use std::alloc::{GlobalAlloc, Layout, System};
 /// No atomic, because a caller that is not fully optimised would call a function for each load.
 static mut IS_KERNEL: bool = false;
 
-/// Smaller blocks come from the heap, and this much of the heap stays mapped when it is free. With the defaults of
-/// libc, each large message would cause new page faults.
-const REUSED_BYTES: libc::c_int = 4 << 20;
+/// Larger blocks are unmapped when they are freed. By default, libc raises this limit, and a heap that is shared
+/// between hosts never shrinks again.
+const HEAP_BLOCK_MAX: libc::c_int = 128 << 10;
 
 /// # Safety
 /// The process must have one thread, and must not have allocated anything.
 pub(crate) unsafe fn switch_to_libc() {
-    // SAFETY: no other thread exists. If libc refuses a setting, that only costs time.
+    // SAFETY: no other thread exists. If libc refuses the setting, that only costs memory.
     unsafe {
         IS_KERNEL = true;
-        libc::mallopt(libc::M_MMAP_THRESHOLD, REUSED_BYTES);
-        libc::mallopt(libc::M_TRIM_THRESHOLD, REUSED_BYTES);
+        libc::mallopt(libc::M_MMAP_THRESHOLD, HEAP_BLOCK_MAX);
     }
 }
 
