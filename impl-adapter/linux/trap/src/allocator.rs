@@ -35,11 +35,17 @@ macro_rules! forward {
     ($(fn $name:ident($($argument:ident: $kind:ty),+) $(-> $result:ty)?;)+) => {$(
         #[inline]
         unsafe fn $name(&self, $($argument: $kind),+) $(-> $result)? {
+            // Inlining this would make all other processes save registers.
+            #[inline(never)]
+            unsafe fn in_libc($($argument: $kind),+) $(-> $result)? {
+                // SAFETY: the caller vouches for the arguments.
+                unsafe { System.$name($($argument),+) }
+            }
             // SAFETY: the caller vouches for the arguments, and each block came from the same allocator. The flag
             // changes only before a second thread exists.
             unsafe {
                 if IS_KERNEL {
-                    System.$name($($argument),+)
+                    in_libc($($argument),+)
                 } else {
                     self.0.$name($($argument),+)
                 }
