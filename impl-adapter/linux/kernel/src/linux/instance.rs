@@ -17,12 +17,11 @@ use crate::{Boot, Clocks, Command, EndlessLoop, Input, Nanoseconds, Output, Step
 use ahead::EarlyStep;
 use blocks::{Block, Segment};
 use schism_files_tracer::MemoryFolder;
-use schism_linux_trap::{ProcessGroup, Runner, Template};
+use schism_linux_trap::{MachinePipe, ProcessGroup, Runner, Template};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
-use std::fs::File;
 use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -200,7 +199,7 @@ impl Drop for Folder {
 pub(super) struct Instance {
     // The processes must end before their folder is removed.
     hosts: ProcessGroup,
-    channel: Channel<File, File>,
+    channel: Channel<MachinePipe, MachinePipe>,
     /// Empty unless a debugger is attached.
     pub debug_log: Vec<LogEntry>,
     /// The processor to which the machine is bound, if that is known.
@@ -229,7 +228,7 @@ impl Instance {
         // All paths have the same length, since that limits the length of a program's paths.
         let path =
             origin.folder.path().join(format!("{:012x}.new", MACHINES.fetch_add(1, Relaxed)));
-        let mut channel = Channel::new(reader, writer);
+        let mut channel = Channel::new(MachinePipe(reader), MachinePipe(writer));
         channel.send(&path)?;
         channel.send_encoded(&start.message)?;
         let folder = Folder { path, _origin: origin };
