@@ -23,17 +23,27 @@ pub(super) struct OpenRequest {
     first_repeated_at: Time,
 }
 
+/// A request as the leader sees it. Without a leader, the first node stands in.
+struct Request<'a> {
+    leader: NodeId,
+    name: &'a str,
+    argument: u64,
+    is_carried_out: bool,
+}
+
 impl<'a, N: Node> Simulator<'a, N> {
-    /// The last request of the schedule whose result the leader lacks; see [`Node::has_carried_out`].
+    /// The last request of the schedule, if the leader lacks its result; see [`Node::has_carried_out`]. An earlier one
+    /// may have been undone on purpose.
     pub(super) fn find_open_request(&self) -> Option<OpenRequest> {
         let mut steps = (0..self.schedule.steps.len()).rev();
-        let step = steps.find(|step| self.unfulfilled_request(*step).is_some())?;
-        Some(OpenRequest { step, first_repeated_at: self.now })
+        let (step, last) = steps.find_map(|step| Some((step, self.request_of(step)?)))?;
+        (!last.is_carried_out).then_some(OpenRequest { step, first_repeated_at: self.now })
     }
 
     /// Repeats the request, and returns the time of the next attempt. `None` if it is carried out, or has failed the run.
     pub(super) fn repeat_request(&mut self, request: OpenRequest) -> Option<Time> {
-        let (leader, name, argument) = self.unfulfilled_request(request.step)?;
+        let Request { leader, name, argument, .. } =
+            self.request_of(request.step).filter(|it| !it.is_carried_out)?;
         let (waited, settle) =
             (self.now.since(request.first_repeated_at), self.schedule.timing.settle);
         if waited >= settle {
@@ -63,8 +73,8 @@ impl<'a, N: Node> Simulator<'a, N> {
         Some(self.now + PAUSE_MIN.max(waited / 3).min(settle - waited))
     }
 
-    /// The request of a step and the node to ask, if that node lacks the result. Without a leader, it is the first one.
-    fn unfulfilled_request(&self, step: usize) -> Option<(NodeId, &'a str, u64)> {
+    /// `None` if the step is no request that the leader should carry out now.
+    fn request_of(&self, step: usize) -> Option<Request<'a>> {
         let Action::Fault(Fault::Disturb { name, argument, .. }) =
             &self.schedule.steps[step].action
         else {
@@ -77,6 +87,7 @@ impl<'a, N: Node> Simulator<'a, N> {
         }
         let leader = self.leaders().max_by_key(|(_, term)| *term).map_or(NodeId(1), |(id, _)| id);
         let node = self.processes[leader.index()].node.as_ref()?;
-        (node.has_carried_out(name, *argument) == Some(false)).then_some((leader, name, *argument))
+        let is_carried_out = node.has_carried_out(name, *argument)?;
+        Some(Request { leader, name, argument: *argument, is_carried_out })
     }
 }

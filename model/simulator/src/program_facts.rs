@@ -39,6 +39,13 @@ impl<N: Node> Run<'_, '_, N> {
     pub fn await_followers(&mut self, nodes: &[NodeId], limit: Duration) {
         let (mut progress, deadline) = (CommitProgress::default(), self.now() + limit);
         let early_end = CommitProgress::early_end(self.now(), limit);
+        // A program may count as ready before it has reported its start.
+        while !self.is_over()
+            && self.now() < early_end
+            && nodes.iter().any(|id| self.0.owes_boot_fact(*id))
+        {
+            self.wait(early_end);
+        }
         while !self.is_over() && progress.has_lag(self.trace(), nodes, self.now() < early_end) {
             if self.now() >= deadline {
                 progress.warn(deadline, limit);
@@ -93,6 +100,16 @@ impl<N: Node> Simulator<'_, N> {
                 _ => self.record_fact(id, fact),
             }
         }
+    }
+
+    /// Whether a node has reported the start of an earlier life, but not that of the current one.
+    fn owes_boot_fact(&self, id: NodeId) -> bool {
+        let last = self
+            .trace
+            .facts
+            .iter()
+            .rfind(|it| it.node == id && matches!(it.fact, Fact::Booted { .. }));
+        last.is_some_and(|record| record.incarnation < self.processes[id.index()].io.incarnation)
     }
 
     fn new_fact_reader(&self) -> Box<FactReader> {

@@ -54,7 +54,7 @@ pub(crate) struct Engine {
     pub is_quick: bool,
 }
 
-/// What a run is for. That decides which earlier run may stand in for it, and what is kept of it.
+/// The reason for a run. It decides which earlier run may stand in for it, and what is kept of it.
 #[derive(Clone, Copy)]
 pub(crate) enum Purpose<'a> {
     /// Its verdict. A kept run with this failure will do, or with any failure for `None`.

@@ -35,7 +35,17 @@ struct Replica {
 impl Replica {
     /// The index up to which it has the committed log. After a restart, it must first apply its entries again.
     fn progress(self) -> u64 {
-        self.regained.filter(|index| *index < self.applied).unwrap_or(self.commit)
+        match self.regained {
+            Some(index) if self.current_commit > 0 || index < self.applied => index,
+            _ => self.commit,
+        }
+    }
+
+    /// Whether it has restarted with less than it had committed, and no fact shows what it has regained since.
+    fn is_unconfirmed(self) -> bool {
+        self.current_commit == 0
+            && self.applied == 0
+            && self.regained.is_some_and(|index| index < self.commit)
     }
 
     fn regain(&mut self, index: u64) {
@@ -147,7 +157,9 @@ impl Log {
         let highest = voters.iter().map(|(_, it)| it.commit).max()?;
         let leader = leader.filter(|(_, commit)| !is_early || *commit >= highest);
         let goal = leader.map_or(highest, |(_, commit)| commit);
-        let (node, replica) = voters.into_iter().find(|(_, it)| it.progress() < goal)?;
+        let lags =
+            |replica: Replica| replica.progress() < goal || is_early && replica.is_unconfirmed();
+        let (node, replica) = voters.into_iter().find(|(_, it)| lags(*it))?;
         self.shows_lag().then_some(Lag { node, commit: replica.progress(), leader })
     }
 }
@@ -185,8 +197,8 @@ impl CommitProgress {
             .find_lag(voters.iter().copied(), is_early)
             .filter(|_| !groups.have_facts());
         let (known, _) = self.logs[0].voters(voters.iter().copied());
-        self.has_hidden_voter =
-            !groups.have_facts() && known.iter().any(|(_, it)| !self.logs[0].is_visible(*it));
+        self.has_hidden_voter = !groups.have_facts()
+            && known.iter().any(|(_, it)| !self.logs[0].is_visible(*it) || it.is_unconfirmed());
         self.lags = Vec::from_iter(own.map(|lag| (lag, None)));
         for (log, group) in self.logs[1..].iter_mut().zip(&groups.all) {
             log.read(&group.facts);

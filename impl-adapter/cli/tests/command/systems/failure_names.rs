@@ -79,8 +79,8 @@ fn an_unhealthy_node_is_named_by_the_error_of_its_check() {
     let schedule = "nodes 1 quiet survives power-loss; @100ms power-loss n1";
     let report = Target::new(keys, &scripts).replay(schedule, 1, "does not become healthy [error ");
     assert!(report.contains("stale lock`]"), "{report}");
-    let error = report.split("  error     ").nth(1).expect("it has the entry");
-    assert!(!error.starts_with("`/schism/"), "the path is not that of the host: {report}");
+    let error = report.split(" error `").nth(1).expect("it has the entry");
+    assert!(!error.starts_with("/schism/"), "the path is not that of the host: {report}");
 }
 
 #[test]
