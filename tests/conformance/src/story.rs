@@ -63,7 +63,7 @@ pub enum Story {
     OverlappingChanges,
     /// Node 3 never learns of a commit.
     StuckFollower,
-    /// Node 1 is elected five more times.
+    /// Node 1 is elected eight more times.
     RepeatedElections,
 }
 
@@ -84,14 +84,14 @@ impl Story {
             Story::FallingTerms => vec![(3, Vote(3, 3)), (3, Append(1, 3)), (3, Append(2, 2))],
             Story::UnstoredMatch => vec![(1, Match(3, 1))],
             Story::StaleVote => vec![(3, Vote(2, 3)), (2, Vote(2, 3))],
-            Story::OldTermCommit => [&election(2)[..], &[(1, Commit(1))]].concat(),
+            Story::OldTermCommit => [&election(2)[..], &[(3, Vote(2, 1)), (1, Commit(1))]].concat(),
             Story::OverlappingChanges => {
                 let changes =
                     [(1, Append(2, 1)), (1, Change(2)), (1, Append(3, 1)), (1, Change(3))];
                 [committed, changes].concat()
             }
             Story::StuckFollower => vec![(1, Commit(1)), (2, Commit(1))],
-            Story::RepeatedElections => (2..=6).flat_map(election).collect(),
+            Story::RepeatedElections => (2..=9).flat_map(election).collect(),
         };
         [&stored[..], &rest].concat()
     }

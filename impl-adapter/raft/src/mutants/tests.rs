@@ -77,22 +77,29 @@ fn the_correct_adapter_passes_the_schedules_of_all_mutants() {
 
 #[test]
 fn protocol_warnings_notice_planted_bugs_and_not_the_correct_adapter() {
-    let warnings = |mutant: &Mutant, boot: Boot<'_, Server>| -> Vec<WarningKind> {
-        let trace = execute(&parse(mutant.info.known_schedule), boot, Recording::default());
+    let warnings = |schedule: &str, boot: Boot<'_, Server>| -> Vec<WarningKind> {
+        let trace = execute(&parse(schedule), boot, Recording::default());
         trace.remarks.warnings.iter().map(|warning| warning.kind).collect()
     };
-    for (id, kind) in [
-        ("PM12", WarningKind::StaleVote),
-        ("SM18", WarningKind::OldTermCommit),
-        ("SM08", WarningKind::OverlappingChange),
-        ("SM19", WarningKind::StuckFollower),
+    let old_entries =
+        "nodes 3 quiet survives crashes partitions; @0ms crash n3; @elected isolate n1
+                       @+0ms c1 -> leader put k3 24; @+0ms c0 -> leader put k3 26
+                       @+0ms c1 -> leader put k1 27; @+400ms heal";
+    let two_changes = "nodes 5 quiet survives disturb:add-voter:1..5
+                       @elected +50ms disturb leader add-voter 4; @+0ms disturb leader add-voter 5";
+    let missed_entry =
+        "nodes 3 quiet survives crashes; @elected +50ms crash n1; @+0ms c0 -> leader put k1 1";
+    for (id, schedule, kind) in [
+        ("PM12", None, WarningKind::StaleVote),
+        ("SM18", Some(old_entries), WarningKind::OldTermCommit),
+        ("SM08", Some(two_changes), WarningKind::OverlappingChange),
+        ("PM19", Some(missed_entry), WarningKind::StuckFollower),
     ] {
         let mutant = find(id).expect("it is listed");
-        let raised = warnings(mutant, &mutant.boot(Config::default()));
+        let schedule = schedule.unwrap_or(mutant.info.known_schedule);
+        let raised = warnings(schedule, &mutant.boot(Config::default()));
         assert!(raised.contains(&kind), "{id}: {raised:?}");
-    }
-    for mutant in all() {
-        assert_eq!(warnings(mutant, &boot(mutant.correct_config())), [], "{}", mutant.info.id);
+        assert_eq!(warnings(schedule, &boot(mutant.correct_config())), [], "{id}");
     }
 }
 

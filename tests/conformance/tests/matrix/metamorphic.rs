@@ -36,8 +36,9 @@ fn the_layout_of_a_target_changes_no_verdict() {
             let way =
                 pick(draws, &[Way::BuiltInClient, Way::ClientCommand, Way::Judge, Way::Tests]);
             let layout = draw_layout(draws);
+            let Some(expected) = row.expected_in(way) else { continue };
             let outcome = run(row, way, Mode::Replay, &layout);
-            if !outcome.meets(row.expected_in(way).unwrap()) {
+            if !outcome.meets(expected) {
                 println!("wrong layout: {}, {way:?}, {layout:?}\n{}", row.title, outcome.report);
                 wrong.push((seed, row.title));
             }

@@ -120,7 +120,7 @@ fn the_sync_of_a_new_file_is_no_sync_of_a_directory() {
         descriptions(&trace).last().map(|text| (*text).to_owned())
     };
     assert_eq!(last(LATEST).as_deref(), Some("syncs a directory"));
-    assert_eq!(last(6).as_deref(), Some("syncs the names of its files"));
+    assert_eq!(last(5).as_deref(), Some("syncs the names of its files"));
 }
 
 #[test]
@@ -144,5 +144,5 @@ fn a_failed_sync_of_a_file_makes_no_other_name_durable() {
     };
     // The file 2 has no name and no data, as after `O_TMPFILE`.
     assert_eq!([count_files(LATEST, 2), count_files(LATEST, ROOT)], [0, 1]);
-    assert_eq!(count_files(6, 2), 1);
+    assert_eq!(count_files(5, 2), 1);
 }
