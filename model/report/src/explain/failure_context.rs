@@ -251,9 +251,17 @@ impl<'a, N: Node> FailureContext<'a, N> {
         self.log.facts.iter().find_map(|record| checker.check_fact(record).err())
     }
 
-    /// See [`fact_advice`]. If a client sees the harm, wrong facts are not the cause.
+    /// See [`fact_advice`]. If a client sees harm, in this run or in another case of the search, wrong facts are
+    /// unlikely to be the cause.
     pub(crate) fn fact_advice(&self) -> Option<String> {
-        if self.has_harmful_continuation || self.also_broken.iter().any(is_seen_by_clients) {
+        let mut others = self.counterexample.cost.other_failures.iter();
+        let has_harmful_case = others.any(|(it, _)| {
+            ["linearizable", "keeps writes", TEST_PROPERTY].contains(&&*it.property)
+        });
+        if has_harmful_case
+            || self.has_harmful_continuation
+            || self.also_broken.iter().any(is_seen_by_clients)
+        {
             return None;
         }
         fact_advice(&self.counterexample.violation.failure, self.trace.remarks.programs.is_some())
