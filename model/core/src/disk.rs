@@ -224,7 +224,25 @@ impl<'a, N: Node> Disk<'a, N> {
     #[doc(hidden)]
     pub fn sync_up_to(self, log: &str, upto: usize) {
         let file = self.io.stored_files.find(log).unwrap_or(NO_FILE);
-        self.io.push(Effect::Sync { file, upto, token: None, is_directory: false });
+        self.io.push(Effect::Sync {
+            file,
+            upto,
+            token: None,
+            is_directory: false,
+            later_effects: 0,
+        });
+    }
+
+    /// Marks the effects that `sync` queues as one sync of a real file, so that a fault after it follows all of them.
+    #[doc(hidden)]
+    pub fn sync_real_file(self, sync: impl FnOnce(&mut Io<N>)) {
+        let earlier = self.io.effects.len();
+        sync(self.io);
+        for (count, effect) in (0..).zip(self.io.effects[earlier..].iter_mut().rev()) {
+            if let Effect::Sync { later_effects, .. } = effect {
+                *later_effects = count;
+            }
+        }
     }
 
     /// Marks the last effect that `sync` queues as the sync of a real directory. If that is no sync, because the
@@ -240,6 +258,7 @@ impl<'a, N: Node> Disk<'a, N> {
                 upto: 0,
                 token: None,
                 is_directory: true,
+                later_effects: 0,
             }),
         }
     }
@@ -358,7 +377,7 @@ impl<'a, N: Node> Disk<'a, N> {
             self.io.disk().sync_names(Some(name));
         }
         self.io.stored_files.note_sync(name);
-        self.io.push(Effect::Sync { file, upto, token, is_directory: false });
+        self.io.push(Effect::Sync { file, upto, token, is_directory: false, later_effects: 0 });
         Ok(())
     }
 }

@@ -153,6 +153,7 @@ behaviours! {
     /// A final read is repeated after the settle time if a replica that lags would give the same answer.
     6 => Correction RecurringAnswers,
     /// Only the sync of a directory counts as one, and not that of a file which also makes the file's name durable.
+    /// A crash after the sync of a file follows that part, too.
     6 => Timing DirectorySyncs,
 }
 

@@ -337,6 +337,8 @@ pub enum Effect<N: Node> {
         token: Option<SyncToken>,
         /// Whether it completes the sync of a real directory.
         is_directory: bool,
+        /// The number of later effects that belong to the same sync of a real file.
+        later_effects: u32,
     },
     RecordFact(Fact),
     /// Holds a line of a program, or why it cannot be read.
@@ -483,8 +485,8 @@ impl<C: Node> Effect<C> {
             }
             Effect::Disarm(id) => Effect::Disarm(id),
             Effect::Write { file, upto } => Effect::Write { file, upto },
-            Effect::Sync { file, upto, token, is_directory } => {
-                Effect::Sync { file, upto, token, is_directory }
+            Effect::Sync { file, upto, token, is_directory, later_effects } => {
+                Effect::Sync { file, upto, token, is_directory, later_effects }
             }
             Effect::DiskFault { step, stops } => Effect::DiskFault { step, stops },
             Effect::PartialSync { file, upto, kept_percent } => {

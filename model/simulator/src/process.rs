@@ -636,7 +636,7 @@ impl<N: Node> Simulator<'_, N> {
             }
             Effect::Disarm(timer) => self.process(id).timers.retain(|armed| armed.id != timer),
             Effect::Write { file, upto } => self.write(id, file, upto),
-            Effect::Sync { file, upto, token, is_directory } => {
+            Effect::Sync { file, upto, token, is_directory, .. } => {
                 self.sync(id, (file, upto), token, is_directory);
             }
             Effect::PartialSync { file, upto, kept_percent } => {
@@ -686,7 +686,7 @@ impl<N: Node> Simulator<'_, N> {
         token: Option<SyncToken>,
         is_directory: bool,
     ) {
-        let effect = || Effect::Sync { file, upto, token, is_directory };
+        let effect = || Effect::Sync { file, upto, token, is_directory, later_effects: 0 };
         self.behaviours.used_disk(0, 1);
         if self.process(id).io.host.is_watched {
             self.note_file_effect(id, file, &effect());

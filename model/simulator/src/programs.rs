@@ -173,7 +173,15 @@ impl<N: Node> Simulator<'_, N> {
         let is_reached =
             self.file_operations(id, effect).iter().any(|it| point.matches(it, kernel));
         if is_reached && point.is_after {
-            let point = CrashPoint::AfterEffect(done as u32 + 1);
+            let rest = match effect {
+                Effect::Sync { later_effects, .. }
+                    if kernel.has(KernelBehaviour::DirectorySyncs) =>
+                {
+                    *later_effects
+                }
+                _ => 0,
+            };
+            let point = CrashPoint::AfterEffect(done as u32 + 1 + rest);
             self.process(id).pending_crash =
                 Some(PendingCrash { point, awaits_file: false, ..crash });
         }

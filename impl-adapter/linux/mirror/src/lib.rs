@@ -255,12 +255,12 @@ impl Mirror {
                 }
                 io.disk().append_accepted(&log.name, &bytes);
             }
-            (Operation::SyncFile { file }, range) => {
+            (Operation::SyncFile { file }, range) => io.disk().sync_real_file(|io| {
                 if let Some(log) = self.files.get_mut(file) {
                     log.sync(range, uncovered.get(file), io);
                 }
                 self.names.sync(operation, io);
-            }
+            }),
             (Operation::FailedSync { file, .. }, _) => {
                 // A file without a name has no log before its first write.
                 let is_of_names = self.names.disk.current().is_directory(*file)

@@ -134,6 +134,7 @@ impl<N: Node> Disk<'_, N> {
             upto: upto - unsynced,
             token: None,
             is_directory: false,
+            later_effects: 0,
         });
     }
 

@@ -124,6 +124,17 @@ fn the_sync_of_a_new_file_is_no_sync_of_a_directory() {
 }
 
 #[test]
+fn a_crash_after_the_sync_of_a_new_file_follows_the_sync_of_its_name() {
+    let changes = [create("a", 1), write(0, b"x"), SYNC_FILE, create("b", 2)];
+    let last = |version| {
+        let trace = run(&changes, (version, "crash n1 after it syncs a"), None);
+        descriptions(&trace).last().map(|text| (*text).to_owned())
+    };
+    assert_eq!(last(LATEST).as_deref(), Some("syncs the names of its files"));
+    assert_eq!(last(5).as_deref(), Some("syncs `a`"));
+}
+
+#[test]
 fn a_search_aims_at_a_directory_only_if_the_program_syncs_one() {
     let has_point = |changes: &[Operation]| {
         let points = run(changes, (LATEST, "heal"), None).remarks.injection_points;
