@@ -158,7 +158,8 @@ const REPEATED_PAUSE: Row = Row {
 
 /// The steps last until the story is over.
 const STORY: Row = Row { steps: "c0 -> n1 put k1 1; @+5s c0 -> n1 get k1", ..PLAIN };
-const EXACT_STORY: Row = Row { unchecked: &[(Way::RealTime, "real time")], ..STORY };
+const EXACT_STORY: Row =
+    Row { unchecked: &[(Way::RealTime, "untested the clauses that need `exact`")], ..STORY };
 
 const fn story_with_warning(kind: WarningKind) -> Row {
     Row { denies: Some(kind), unchecked: &[(Way::RealTime, "the denied warning")], ..STORY }
