@@ -88,6 +88,7 @@ pub const fn supports(fault: &Fault) -> bool {
         Fault::Drop { .. }
         | Fault::Delay { .. }
         | Fault::AtFile { .. }
+        | Fault::Disk { what: schism::fault::DiskFault::FailsLater { .. }, .. }
         | Fault::Stall { .. }
         | Fault::Preempt { .. }
         | Fault::Intercept(_)

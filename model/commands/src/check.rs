@@ -313,7 +313,7 @@ pub(crate) fn search(
         let _ = bar.suspend(|| console.borrow_mut().print(&format!("{text}\n")));
     };
     let progress = &mut |done| {
-        bar.raise_limit(settings.planned_cases.load(Ordering::Relaxed));
+        bar.set_limit(settings.planned_cases.load(Ordering::Relaxed));
         bar.set_count(done);
     };
     let checked = target.check(progress, announce, on_report);

@@ -429,9 +429,9 @@ impl ProgressBar {
         ProgressBar { lines, ..self }
     }
 
-    /// Lets a bar with a limit end after at least this number of cases.
-    pub(crate) fn raise_limit(&self, cases: u64) {
-        self.cases.set(self.cases.get().map(|limit| limit.max(cases)));
+    /// Lets a bar with a limit end after this number of cases, unless that is 0.
+    pub(crate) fn set_limit(&self, cases: u64) {
+        self.cases.set(self.cases.get().map(|limit| if cases > 0 { cases } else { limit }));
     }
 
     /// Updates the number of finished cases.

@@ -137,11 +137,23 @@ impl<'a, N: Node> Disk<'a, N> {
     #[must_use]
     pub fn call_faults(self) -> CallFaults {
         let percent = |fault: Option<(usize, u8)>| fault.map(|(_, percent)| percent);
+        // Only a simulated kernel counts the calls before a fault.
+        let counts_calls = self.io.host.is_simulated;
         self.io.stored_files.faults.as_ref().map_or(CallFaults::default(), |faults| CallFaults {
-            write: percent(faults.next_write),
-            sync: percent(faults.next_sync),
+            write: percent(faults.next_write).filter(|_| counts_calls || faults.spared_writes == 0),
+            sync: percent(faults.next_sync).filter(|_| counts_calls || faults.spared_syncs == 0),
             full: percent(faults.full),
         })
+    }
+
+    /// For the failing write and the failing sync, its step and the number of calls that succeed before it. It is `None`
+    /// if the next call fails.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn spared_calls(self) -> [Option<(usize, u32)>; 2] {
+        let Some(faults) = &self.io.stored_files.faults else { return [None; 2] };
+        [(faults.next_write, faults.spared_writes), (faults.next_sync, faults.spared_syncs)]
+            .map(|(fault, spared)| fault.filter(|_| spared > 0).map(|(step, _)| (step, spared)))
     }
 
     /// The time by which a simulated kernel is to delay each sync, with the step that asks for it.
@@ -366,7 +378,9 @@ impl<'a, N: Node> Disk<'a, N> {
         let file = self.io.stored_files.find(name).unwrap_or(NO_FILE);
         let upto = self.io.stored_files.files.get(file).map_or(0, File::len);
         let faults = self.io.stored_files.faults.as_mut();
-        if let Some((step, kept_percent)) = faults.and_then(|faults| faults.next_sync.take()) {
+        if let Some((step, kept_percent)) =
+            faults.and_then(|it| stored_files::take_due(&mut it.next_sync, &mut it.spared_syncs))
+        {
             if kept_percent > 0 {
                 self.io.push(Effect::PartialSync { file, upto, kept_percent });
             }

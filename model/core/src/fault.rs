@@ -608,7 +608,7 @@ macro_rules! list_targets {
                 | ManualStep::GiveUp { .. },
             )
             | Fault::DoubleRequest { .. }
-            | Fault::Operator(OperatorStep::Form)
+            | Fault::Operator(OperatorStep::Form | OperatorStep::SkipSetupWrite)
             | Fault::PadValues { .. }
             | Fault::Run { .. }
             | Fault::Available { .. }
@@ -624,6 +624,19 @@ impl Fault {
     #[must_use]
     pub fn targets(&self) -> Vec<&Target> {
         list_targets!(self, iter, node)
+    }
+
+    /// The targets that decide whether a fault model with roles allows the fault. A crash or a pause at a reply hits
+    /// only the server.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn affected_targets(&self) -> Vec<&Target> {
+        match self {
+            Fault::Intercept(it) if matches!(it.loss, ReplyLoss::Crash | ReplyLoss::Pause(_)) => {
+                Vec::from_iter(&it.server)
+            }
+            _ => self.targets(),
+        }
     }
 
     /// Like [`Fault::targets`], but mutable.
@@ -746,14 +759,35 @@ pub enum DiskFault {
     /// The node goes down and its disk returns to its state at the node's last start. Example: an
     /// old image was restored.
     Reverted,
+    /// Like [`DiskFault::Fails`], for a later call. The calls before it succeed.
+    FailsLater {
+        /// Number of the call among those of its kind, from 2, counted from the step on.
+        nth: u32,
+        /// The kind of call.
+        call: DiskCall,
+        /// See [`DiskFault::Fails`].
+        kept_percent: u8,
+    },
 }
 
 impl DiskFault {
+    /// The failure of the call with this number, from 1.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn failure(nth: u32, call: DiskCall, kept_percent: u8) -> DiskFault {
+        match nth {
+            0 | 1 => DiskFault::Fails { call, kept_percent },
+            _ => DiskFault::FailsLater { nth, call, kept_percent },
+        }
+    }
+
     /// The kind that the claim must name for this fault.
     #[must_use]
     pub const fn kind(self) -> FaultKind {
         match self {
-            DiskFault::Fails { .. } | DiskFault::Full { .. } => FaultKind::DiskErrors,
+            DiskFault::Fails { .. } | DiskFault::FailsLater { .. } | DiskFault::Full { .. } => {
+                FaultKind::DiskErrors
+            }
             DiskFault::Slow { .. } => FaultKind::Slowness,
             DiskFault::Lies { .. } => FaultKind::DiskLies,
             DiskFault::Tears
@@ -774,6 +808,10 @@ impl fmt::Display for DiskFault {
         match *self {
             DiskFault::Fails { call, kept_percent } => {
                 write!(f, "fails its next {call}")?;
+                write_kept(f, kept_percent)
+            }
+            DiskFault::FailsLater { nth, call, kept_percent } => {
+                write!(f, "fails its {nth}{} {call}", crate::schedule::lexer::ordinal_ending(nth))?;
                 write_kept(f, kept_percent)
             }
             DiskFault::Full { lasts, kept_percent } => {

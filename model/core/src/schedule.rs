@@ -14,7 +14,7 @@ use std::time::Duration;
 
 mod expectation_text;
 mod formation;
-mod lexer;
+pub(crate) mod lexer;
 mod parse;
 mod parse_step;
 mod write;
@@ -28,6 +28,8 @@ mod random_tests;
 #[cfg(test)]
 mod tests;
 
+#[doc(hidden)]
+pub use lexer::ACTIONS as STEP_WORDS;
 pub use lexer::{excerpt, size_text, unknown_word};
 pub use lexer::{is_role, is_setting_value, parse_size};
 pub use lexer::{nearest_word, parse_duration, parse_micros, parse_seed};

@@ -20,6 +20,13 @@ pub struct InjectionPoint {
     pub crash_point: Option<CrashPoint>,
 }
 
+impl InjectionPoint {
+    /// Whether it is a timer that may have had no effect.
+    pub const fn is_silent(&self) -> bool {
+        matches!(self.effect, PointEffect::Timer { closes: None })
+    }
+}
+
 /// The effect that makes a moment an [`InjectionPoint`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum PointEffect {
@@ -35,16 +42,26 @@ pub enum PointEffect {
     },
     /// The response of a node without connections to a client.
     Answer,
-    /// A write or a sync. A real file has a pattern for its name.
-    Disk { call: FileCall, file: Option<String> },
+    /// An operation on a file. The numbers count the operations of its kind at this instant, from 1.
+    Disk {
+        call: FileCall,
+        /// A pattern for the name of a real file.
+        file: Option<String>,
+        nth_of_file: u32,
+        nth_of_disk: u32,
+    },
+    /// The first segment of a TCP connection.
+    Connection { to: NodeId },
+    /// A timer of a program expires after a quiet time, or closes a connection with a node.
+    Timer { closes: Option<NodeId> },
 }
 
 impl PointEffect {
-    /// The node that receives the message or the reply.
+    /// The node at the other end of its link.
     pub const fn peer(&self) -> Option<NodeId> {
         match *self {
-            PointEffect::Message { to, .. } => Some(to),
-            PointEffect::Reply { caller, .. } => caller,
+            PointEffect::Message { to, .. } | PointEffect::Connection { to } => Some(to),
+            PointEffect::Reply { caller: peer, .. } | PointEffect::Timer { closes: peer } => peer,
             PointEffect::Answer | PointEffect::Disk { .. } => None,
         }
     }

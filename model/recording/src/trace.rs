@@ -96,6 +96,9 @@ pub struct Remarks {
     /// Whether the run is unreliable because its programs did not form a cluster.
     #[doc(hidden)]
     pub has_failed_set_up: bool,
+    /// The number of system calls of watched programs, their clients and their tests, after the setup.
+    #[doc(hidden)]
+    pub system_calls: u64,
     /// Reasons why the run cannot count as a pass. A failure still counts.
     pub doubts: Vec<String>,
     /// A failure that the runner saw itself, such as an exit that no step caused.

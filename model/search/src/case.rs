@@ -64,5 +64,6 @@ pub struct EndedCase<Op> {
 /// Identifies the set-up of a cluster. A case of programs is cheaper if it has the same as the cases before it.
 pub fn set_up_of<Op>(schedule: &Schedule<Op>) -> u64 {
     let seed = Seed(schedule.seed.0 & !BITS_AFTER_SET_UP);
-    seed.fork_by_hash((schedule.nodes, schedule.settings(), schedule.begins_unformed())).0
+    let start = (schedule.begins_unformed(), schedule.skips_setup_write());
+    seed.fork_by_hash((schedule.nodes, schedule.settings(), start)).0
 }

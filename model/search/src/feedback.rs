@@ -3,7 +3,9 @@
 
 use super::avoidance::Avoidance;
 use super::case::{EndedCase, Parent};
+use super::novelties::Novelties;
 use super::places::{PastCase, Places};
+use crate::generate::Shape;
 use crate::generate::swarm::Feature;
 use schism_core::fault::Seen;
 use schism_core::schedule::Action;
@@ -29,6 +31,7 @@ pub struct EpisodeCounts {
 /// The knowledge of a search.
 pub struct Feedback<Op> {
     pub places: Places<Op>,
+    pub novelties: Novelties<Op>,
     pub avoidance: Avoidance,
     /// For each place in the code that was reached, the number of the case that did; 0 for a trial.
     code: BTreeMap<u32, u64>,
@@ -40,6 +43,7 @@ impl<Op: Display> Feedback<Op> {
     pub fn new(places: Places<Op>) -> Feedback<Op> {
         Feedback {
             places,
+            novelties: Novelties::default(),
             avoidance: Avoidance::default(),
             code: BTreeMap::new(),
             behaviours: BehaviourSet::default(),
@@ -63,7 +67,7 @@ impl<Op: Display> Feedback<Op> {
     }
 
     /// Learns from the next run, and returns the places in the code that it was the first to reach.
-    pub fn learn(&mut self, ended: EndedCase<Op>) -> Vec<u32> {
+    pub fn learn(&mut self, ended: EndedCase<Op>, shape: &Shape) -> Vec<u32> {
         let EndedCase { number, mut case, steps, behaviours, cost, failures } = ended;
         let (is_watched, has_failed) = (!case.sightings.is_empty(), !failures.is_empty());
         // The first steps of a branch are known to pass.
@@ -85,7 +89,9 @@ impl<Op: Display> Feedback<Op> {
         } else {
             let mut past = PastCase::new(case.schedule, steps, Parent::Case(number));
             past.unique = case.unique.unwrap_or(past.unique);
-            self.places.add(&Arc::new(past), case.sightings)
+            let firsts = self.places.add(&Arc::new(past), case.sightings);
+            self.novelties.add(&firsts, shape);
+            firsts.len() as u64
         };
         for episode in case.episodes {
             let counts = self.episodes.entry(episode).or_default();

@@ -17,10 +17,12 @@ use schism_recording::sighting::Sighting;
 use schism_simulator::open_run::Director;
 use std::ops::RangeInclusive;
 
+pub mod endings;
 pub mod episodes;
 mod faults;
 mod focus;
 mod groups;
+pub mod plain;
 mod regions;
 pub mod repeated_outage;
 pub mod simple_faults;
@@ -169,6 +171,8 @@ pub enum Stage {
     Early,
     /// Simple cases have found nothing, so more of them have long episodes.
     Late,
+    /// A [plain case](plain) takes the place of the walk, if the sizes of cases are free.
+    Plain,
 }
 
 pub const OPENINGS: u64 = 6;
@@ -283,6 +287,9 @@ pub fn generate_case<Op: Clone>(
         let aim = groups::Aim { moves_requests: false, has_numbers: false };
         groups::aim_at_groups(&mut schedule.steps, shape, aim, &mut seed.fork(2).draws());
         Case::new(Timeouts::begin_after(timeouts.startup, schedule), "steady load")
+    } else if stage == Stage::Plain && shape.long && !source.is_real_time {
+        let scales = Scales::new(source, shape, timeouts);
+        plain::Plain::new((source, shape, &scales), None, seed.fork(1)).into_case(schedule)
     } else {
         let scales = Scales::new(source, shape, timeouts);
         let draws = &mut seed.fork_by_hash("swarm").draws();

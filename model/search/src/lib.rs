@@ -6,6 +6,7 @@
 
 pub mod any_node;
 pub mod avoidance;
+pub mod budget;
 pub mod case;
 pub mod corpus;
 pub mod counterexample;
@@ -16,6 +17,7 @@ pub mod generate;
 pub mod identity;
 pub mod mutate;
 pub mod neighbours;
+pub mod novelties;
 pub mod places;
 pub mod saved_failure;
 pub mod scheduler;

@@ -5,6 +5,7 @@ use super::case::{Case, Parent};
 use super::neighbours::Neighbourhood;
 use super::places::{Place, Places, kind_of};
 use crate::generate::Shape;
+use crate::generate::endings::Ending;
 use crate::generate::episodes::{Limits, Sizes, Walk, spread};
 use crate::generate::simple_faults::{allows_down, hits_any_node, outage};
 use schism_core::fault::{DiskCall, DiskFault, Fault, FaultKind, FileCall, FilePattern, FilePoint};
@@ -97,9 +98,18 @@ impl<Op> Place<Op> {
     }
 
     /// The steps that lead to it.
-    fn steps(&self) -> impl Iterator<Item = (&Step<Op>, &StepRecord)> + Clone {
+    pub(crate) fn steps(&self) -> impl Iterator<Item = (&Step<Op>, &StepRecord)> + Clone {
         let steps = self.case.schedule.steps.iter().zip(&self.case.steps);
         steps.filter(|(_, record)| self.has_run(record))
+    }
+
+    /// Its case without the later steps.
+    fn schedule(&self) -> Schedule<Op>
+    where
+        Op: Clone,
+    {
+        let have_run = Vec::from_iter(self.case.steps.iter().map(|record| self.has_run(record)));
+        self.case.schedule.filter_steps(&have_run)
     }
 
     /// Whether the next branches should start here or later in the same case.
@@ -132,8 +142,6 @@ pub fn branch<Op: Clone>(
     is_short: bool,
 ) -> Case<Op> {
     let (parent, node) = (&place.case, place.node);
-    let have_run: Vec<bool> = parent.steps.iter().map(|record| place.has_run(record)).collect();
-    let schedule = parent.schedule.filter_steps(&have_run);
     walk.resume(place.steps(), (node, place.at), parent.unique);
     let faults = file_faults(&place.what, shape, walk.draws.between(50, 95) as u8);
     let fault = faults.get(tries as usize % faults.len().max(1)).copied();
@@ -185,8 +193,22 @@ pub fn branch<Op: Clone>(
     Case {
         parent: Some(parent.name),
         target: Some(kind_of(&place.what)),
-        ..walk.into_case(schedule)
+        ..walk.into_case(place.schedule())
     }
+}
+
+/// Repeats a case up to a place, and goes on with an ending instead of its later steps.
+pub fn with_ending<Op: Clone>(
+    mut walk: Walk<'_, Op>,
+    place: &Place<Op>,
+    ending: Ending,
+) -> Case<Op> {
+    let parent = &place.case;
+    walk.resume(place.steps(), (place.node, place.at), parent.unique);
+    // The node finishes what it has begun at the place.
+    walk.pause_briefly();
+    walk.add_ending(ending);
+    Case { parent: Some(parent.name), ..walk.into_case(place.schedule()) }
 }
 
 /// Continues a schedule whose steps had these results from a moment on, with further faults around a node.

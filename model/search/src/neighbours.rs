@@ -9,7 +9,7 @@ use crate::counterexample::FailureRate;
 use crate::generate::random_node;
 use crate::generate::variation::{duration_mut, permute_nodes};
 use crate::shrink::keeps_expectations;
-use schism_core::fault::{Fault, FaultKind, ReplyLoss, Target};
+use schism_core::fault::{Fault, FaultKind, Target};
 use schism_core::schedule::{Action, Anchor, Noise, Schedule, Step, When};
 use schism_history::id::ClientId;
 use schism_history::seed::{Draws, Ratio, Seed};
@@ -155,7 +155,7 @@ fn stretch_long_waits<Op>(schedule: &mut Schedule<Op>, factor: u32) {
         }
         match action {
             Action::Fault(Fault::Intercept(what)) => {
-                if let ReplyLoss::Cut(lasts) = &mut what.loss {
+                if let Some(lasts) = what.loss.blocks_for() {
                     *lasts += extra(*lasts);
                 }
             }

@@ -19,7 +19,7 @@ use std::sync::Arc;
 const KINDS_MAX: usize = 4_096;
 const PLACES_MAX: usize = 6;
 /// A case with more steps, or with higher values, is not continued. Loads write values from 100,000 on.
-const STEPS_MAX: usize = 400;
+const STEPS_MAX: usize = 800;
 const UNIQUE_MAX: u64 = 90_000;
 
 /// A case that has run.
@@ -194,6 +194,10 @@ impl<Op> Places<Op> {
         self.kinds.len()
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.kinds.is_empty()
+    }
+
     /// `None` if there is no room for a new kind.
     fn kind(&mut self, key: Seen, counts: KindCounts) -> Option<&mut Kind<Op>> {
         let is_new = !self.kinds.contains_key(&key);
@@ -203,13 +207,17 @@ impl<Op> Places<Op> {
         has_room.then(|| self.kinds.entry(key).or_insert(Kind { counts, places: Vec::new() }))
     }
 
-    /// Adds the sightings of the next case, and returns the number of new kinds. Those of code must be new ones.
-    pub(crate) fn add(&mut self, case: &Arc<PastCase<Op>>, sightings: Vec<Sighting>) -> u64 {
-        let (known, new) =
-            (self.len(), KindCounts { first_case: self.cases, ..KindCounts::default() });
+    /// Adds the sightings of the next case, and returns the first place of each new kind. Those of code must be new ones.
+    pub(crate) fn add(
+        &mut self,
+        case: &Arc<PastCase<Op>>,
+        sightings: Vec<Sighting>,
+    ) -> Vec<Place<Op>> {
+        let (mut firsts, new) =
+            (Vec::new(), KindCounts { first_case: self.cases, ..KindCounts::default() });
         self.cases += 1;
         if case.schedule.steps.len() > STEPS_MAX || case.unique > UNIQUE_MAX {
-            return 0;
+            return firsts;
         }
         let (mut counted, mut events_with_code) = (BTreeSet::new(), BTreeSet::new());
         for Sighting { what, node, at, state } in sightings {
@@ -217,10 +225,12 @@ impl<Op> Places<Op> {
             let is_repeated = matches!(what, Seen::Code(_)) && !events_with_code.insert((node, at));
             if !is_repeated && let Some(kind) = self.kind(key.clone(), new) {
                 kind.counts.cases += u64::from(counted.insert(key));
-                kind.add(Place { case: Arc::clone(case), what, node, at, state, tries: 0 });
+                let place = Place { case: Arc::clone(case), what, node, at, state, tries: 0 };
+                firsts.extend(kind.places.is_empty().then(|| place.clone()));
+                kind.add(place);
             }
         }
-        (self.len() - known) as u64
+        firsts
     }
 
     /// Adds a place of an earlier search. Shards try the same faults first, so their tries do not add up.

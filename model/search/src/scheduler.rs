@@ -1,20 +1,16 @@
 //! Decides which kind of case has each position in a search, and when it may begin.
 //!
-//! A seed must give the same cases on any number of threads. A small case, a walk or a variation depends on no other case,
-//! so it can run at any time. A *branch* continues an earlier case at a place that a run has shown. So it waits until
-//! the search has learned from all walks before it, and from the branches some way before it. Workers run later walks
-//! meanwhile. If the search goes on after failures, a walk also waits for an earlier branch, and avoids the same faults.
+//! A seed must give the same cases on any number of threads. If no case depends on another, each can run at any time, and
+//! its position decides its kind. In a *guided* search, earlier runs decide what comes next. A case then waits until the
+//! search has learned from all runs up to some way before it, and from no later one.
 
 use schism_core::campaign::Shard;
 use std::ops::Range;
 
-/// The number of cases in a block. It has walks first, and then branches.
-pub const BLOCK: u64 = 6;
-/// A branch learns from the branches in the first quarter of the search so far, and from all that are further back than this.
-const LAG_MAX: u64 = 64;
-/// A walk gets the hub that the first case of its batch has shown, if it is at least this far from that case.
-const HUB_LAG: u64 = 16;
-/// Walks run at most this far ahead, because their results are kept until the search learns from them.
+/// In a guided search, the runs of the last third may still go on, but at least and at most this many.
+const LAG_MIN: u64 = 6;
+const LAG_MAX: u64 = 96;
+/// Other searches run at most this far ahead, because their results are kept until the search learns from them.
 const AHEAD_MAX: u64 = 1_024;
 
 /// Number of random cases between two small ones, once these are rare.
@@ -27,9 +23,9 @@ pub enum Slot {
     /// The small case with this index. After the last one, a walk takes its place; `turn` is that of the
     /// next random case.
     Small { number: u64, index: u64, turn: u64 },
-    /// A walk. A search that has time left repeats its numbers in further rounds, with other seeds.
+    /// A walk or a plain case. A search that has time left repeats its numbers in further rounds, with other seeds.
     New { round: u64, number: u64, turn: u64 },
-    /// A case that continues an earlier one.
+    /// A case that continues an earlier one: a branch, an ending, or a fault at a point that it has shown.
     Branch { number: u64, turn: u64 },
     /// A variation of a schedule in the corpus.
     Variation { number: u64 },
@@ -107,12 +103,8 @@ pub struct Slots {
     pub variations: Range<u64>,
     pub has_rounds: bool,
     pub mix: Mix,
-    /// The number of branches in a block.
-    pub branches: u64,
-    /// The number of cases in a row whose clusters start from one seed, if their hub is to be found.
-    pub batch: Option<u64>,
-    /// Whether cases can follow a failure, and should [avoid](super::avoidance) it.
-    pub avoids_failures: bool,
+    /// Whether earlier runs decide the kinds of the cases after the head of the mix.
+    pub is_guided: bool,
 }
 
 impl Slots {
@@ -128,6 +120,7 @@ impl Slots {
         self.own_cases() + (self.variations.end - self.variations.start)
     }
 
+    /// The slot at a position, unless the search is guided.
     pub fn at(&self, position: u64) -> Option<Slot> {
         let (own, variations) = (self.own_cases(), self.variations.end - self.variations.start);
         let (is_variation, index) = if position < 2 * own.min(variations) {
@@ -148,51 +141,8 @@ impl Slots {
                 let in_round = self.mix.small_among(self.limit.unwrap_or(0));
                 Slot::Small { number, index: index + round * in_round, turn }
             }
-            Slot::New { turn, .. } if position > 0 && turn % BLOCK + self.branches >= BLOCK => {
-                Slot::Branch { number, turn }
-            }
             slot => slot,
         })
-    }
-
-    /// The number of walks before the case with this turn.
-    pub fn walks_before(&self, turn: u64) -> u64 {
-        let in_block = BLOCK - self.branches;
-        turn / BLOCK * in_block + (turn % BLOCK).min(in_block)
-    }
-
-    /// The first position of the batch of the random case at this one. That of the shard's first batch is 0.
-    pub fn first_of_batch(&self, position: u64) -> Option<u64> {
-        let batch_at = |position| Some(self.at(position)?.turn()? / BLOCK * BLOCK / self.batch?);
-        let (batch, mut first) = (batch_at(position)?, position);
-        for earlier in (0..position).rev() {
-            match batch_at(earlier) {
-                Some(other) if other != batch => return Some(first),
-                Some(_) => first = earlier,
-                None => {}
-            }
-        }
-        Some(0)
-    }
-
-    /// The position whose run shows the hub for the walk at this one. A trial stands for the position 0.
-    pub fn hub_source(&self, position: u64) -> Option<u64> {
-        self.first_of_batch(position).filter(|first| *first == 0 || first + HUB_LAG <= position)
-    }
-
-    /// The walk at this position avoids what the search knew at the last branch before the returned one.
-    pub fn avoidance_source(&self, position: u64) -> u64 {
-        let lag = (position / 4).clamp(BLOCK, 2 * LAG_MAX);
-        if self.avoids_failures { position.saturating_sub(lag) } else { 0 }
-    }
-
-    /// The next position from this one on that has a branch, or that has another case.
-    fn next(&self, from: u64, is_branch: bool) -> Option<u64> {
-        let slots = (from..).map_while(|position| Some((position, self.at(position)?)));
-        let mut slots = slots.take_while(|_| !is_branch || self.branches > 0);
-        slots
-            .find(|(_, slot)| matches!(slot, Slot::Branch { .. }) == is_branch)
-            .map(|(position, _)| position)
     }
 }
 
@@ -205,67 +155,52 @@ pub enum Turn {
     Done,
 }
 
-/// Hands out the positions of a search, and says in which order it learns from their runs.
+/// Hands out the positions of a search in their order, and says when it learns from their runs.
 pub struct Scheduler {
     slots: Slots,
-    /// The first positions that no worker has taken.
-    next_walk: Option<u64>,
-    next_branch: Option<u64>,
-    /// The first positions that the search has not learned from.
-    unlearned_walk: Option<u64>,
-    unlearned_branch: Option<u64>,
+    /// The numbers of positions that workers have taken, and that the search has learned from.
+    taken: u64,
+    learned: u64,
 }
 
 impl Scheduler {
-    pub fn new(slots: Slots) -> Scheduler {
-        let [walk, branch] = [false, true].map(|is_branch| slots.next(0, is_branch));
-        Scheduler {
-            slots,
-            next_walk: walk,
-            next_branch: branch,
-            unlearned_walk: walk,
-            unlearned_branch: branch,
-        }
+    pub const fn new(slots: Slots) -> Scheduler {
+        Scheduler { slots, taken: 0, learned: 0 }
     }
 
-    /// The position whose run the search must learn from before it plans the next branch.
+    /// The position whose run the search learns from next, if it is time for that.
     pub fn next_to_learn(&self) -> Option<u64> {
-        let next = self.next_branch.unwrap_or(u64::MAX);
-        let lag = (next - next / 4).min(LAG_MAX);
-        let walk = self.unlearned_walk.filter(|position| *position < next);
-        walk.or(self.unlearned_branch.filter(|position| position + lag < next))
+        let lag = match self.slots.is_guided {
+            false => 0,
+            true if self.taken < self.slots.mix.head => self.taken,
+            true => (self.taken / 3).clamp(LAG_MIN, LAG_MAX),
+        };
+        Some(self.learned).filter(|position| position + lag < self.taken)
     }
 
     /// Notes that the search has learned from the position of [`Scheduler::next_to_learn`].
-    pub fn note_learned(&mut self, position: u64) {
-        if self.unlearned_walk == Some(position) {
-            self.unlearned_walk = self.slots.next(position + 1, false);
-        } else {
-            self.unlearned_branch = self.slots.next(position + 1, true);
+    pub const fn note_learned(&mut self) {
+        self.learned += 1;
+    }
+
+    /// Whether the search has learned all that the next case depends on.
+    pub fn is_ready(&self) -> bool {
+        match self.slots.is_guided {
+            true => self.next_to_learn().is_none(),
+            false => self.taken < self.learned + AHEAD_MAX,
         }
     }
 
-    /// Takes the first position below `end` whose case can begin. `has_ended` says whether a hub is known.
-    pub fn take(&mut self, end: u64, has_ended: impl Fn(u64) -> bool) -> Turn {
-        let [walk, branch] =
-            [self.next_walk, self.next_branch].map(|next| next.filter(|next| *next < end));
-        if let Some(position) = branch.filter(|_| self.next_to_learn().is_none()) {
-            self.next_branch = self.slots.next(position + 1, true);
-            return Turn::Run(position);
+    /// Takes the next position, if it is below `end` and its case can begin.
+    pub fn take(&mut self, end: u64) -> Turn {
+        if self.taken >= end || self.slots.at(self.taken).is_none() {
+            return Turn::Done;
         }
-        let can_begin = |position: &u64| {
-            self.unlearned_walk.is_none_or(|first| *position < first + AHEAD_MAX)
-                && self.next_branch.is_none_or(|it| it >= self.slots.avoidance_source(*position))
-                && self.slots.hub_source(*position).is_none_or(&has_ended)
-        };
-        match walk.filter(can_begin) {
-            Some(position) => {
-                self.next_walk = self.slots.next(position + 1, false);
-                Turn::Run(position)
-            }
-            None if walk.or(branch).is_some() => Turn::Wait,
-            None => Turn::Done,
+        if !self.is_ready() {
+            return Turn::Wait;
         }
+        self.taken += 1;
+        Turn::Run(self.taken - 1)
     }
 }
 
@@ -273,71 +208,50 @@ impl Scheduler {
 mod tests {
     use super::*;
     use schism_history::seed::Seed;
-    use std::collections::{BTreeMap, BTreeSet};
+    use std::collections::BTreeSet;
 
-    fn slots(limit: u64, variations: Range<u64>, branches: u64) -> Slots {
-        let batch = (branches > 0).then_some(64);
-        Slots {
-            shard: Shard::WHOLE,
-            limit: Some(limit),
-            variations,
-            has_rounds: false,
-            mix: Mix::default(),
-            branches,
-            batch,
-            avoids_failures: branches == 4,
-        }
+    fn slots(limit: u64, variations: Range<u64>) -> Slots {
+        let (shard, mix) = (Shard::WHOLE, Mix::default());
+        Slots { shard, limit: Some(limit), variations, has_rounds: false, mix, is_guided: false }
     }
 
-    /// Runs a search whose cases end in a random order. Returns the runs that each branch has learned from.
-    fn knowledge_of_branches(slots: &Slots, workers: usize, seed: u64) -> BTreeMap<u64, Vec<u64>> {
+    /// Runs a search whose cases end in a random order. Returns the number of runs that each case has learned from.
+    fn knowledge_of_cases(slots: &Slots, workers: usize, seed: u64) -> Vec<u64> {
         let (mut scheduler, mut draws) = (Scheduler::new(slots.clone()), Seed(seed).draws());
-        let (mut running, mut ended, mut learned) = (Vec::new(), BTreeSet::new(), Vec::new());
-        let mut knowledge = BTreeMap::new();
+        let (mut running, mut ended, mut knowledge) = (Vec::new(), BTreeSet::new(), Vec::new());
         loop {
-            while let Some(position) = scheduler.next_to_learn().filter(|it| ended.contains(it)) {
-                scheduler.note_learned(position);
-                learned.push(position);
+            while scheduler.next_to_learn().is_some_and(|it| ended.contains(&it)) {
+                scheduler.note_learned();
             }
-            let has_ended = |position| position == 0 || ended.contains(&position);
-            match (running.len() < workers).then(|| scheduler.take(u64::MAX, has_ended)) {
+            match (running.len() < workers).then(|| scheduler.take(u64::MAX)) {
                 Some(Turn::Run(position)) => {
                     running.push(position);
-                    if matches!(slots.at(position), Some(Slot::Branch { .. })) {
-                        knowledge.insert(position, learned.clone());
-                    }
+                    knowledge.push(scheduler.learned);
                 }
-                Some(Turn::Done) if running.is_empty() => break,
+                Some(Turn::Done) if running.is_empty() => return knowledge,
                 _ => assert!(
                     ended.insert(running.swap_remove(draws.below(running.len() as u64) as usize))
                 ),
             }
         }
-        assert_eq!([ended.len(), learned.len()], [slots.count() as usize; 2]);
-        knowledge
     }
 
     #[test]
-    fn a_branch_knows_the_same_runs_on_any_number_of_threads() {
-        let shard = "2/3".parse().expect("it is a shard");
+    fn a_guided_case_knows_the_same_runs_on_any_number_of_threads() {
         let mix = Mix { head: 20, dense: 50, in_a_row: 3, total: u64::MAX };
-        for slots in [Slots { mix, ..slots(300, 0..0, 3) }, Slots { shard, ..slots(200, 0..0, 4) }]
-        {
-            let alone = knowledge_of_branches(&slots, 1, 0);
-            for (seed, workers) in (0..12).zip([2, 5, 64].into_iter().cycle()) {
-                assert_eq!(knowledge_of_branches(&slots, workers, seed), alone);
-            }
+        let slots = Slots { mix, is_guided: true, ..slots(400, 0..0) };
+        let alone = knowledge_of_cases(&slots, 1, 0);
+        for (seed, workers) in (0..12).zip([2, 5, 64].into_iter().cycle()) {
+            assert_eq!(knowledge_of_cases(&slots, workers, seed), alone);
         }
-        let alone = knowledge_of_branches(&slots(20, 0..0, 3), 1, 0);
-        assert_eq!(alone[&9], [0, 1, 2, 6, 7, 8]);
-        assert_eq!(alone[&17], [0, 1, 2, 6, 7, 8, 12, 13, 14, 3]);
+        assert_eq!([19, 20, 60, 399].map(|position| alone[position]), [0, 14, 40, 303]);
     }
 
     #[test]
     fn small_cases_come_first_and_then_alternate_with_random_ones() {
         let order = |total| {
             let mix = Mix { head: 2, dense: 7, in_a_row: 3, total };
-            let slots = Slots { mix, ..slots(17, 0..0, 0) };
+            let slots = Slots { mix, ..slots(17, 0..0) };
             let name = |slot| match slot {
                 Slot::Small { index, .. } => format!("s{index}"),
                 other => format!("r{}", other.turn().expect("it is random")),
@@ -360,8 +274,8 @@ mod tests {
         ];
         let all =
             |slots: Slots| (0..6).map_while(|position| slots.at(position)).collect::<Vec<Slot>>();
-        assert_eq!(all(slots(3, 4..5, 0)), [new(0), variation(4), new(1), new(2)]);
-        let longer = all(Slots { has_rounds: true, ..slots(1, 0..3, 0) });
+        assert_eq!(all(slots(3, 4..5)), [new(0), variation(4), new(1), new(2)]);
+        let longer = all(Slots { has_rounds: true, ..slots(1, 0..3) });
         let rounds = [1, 2].map(|round| Slot::New { round, number: 0, turn: 0 });
         assert_eq!(
             longer,

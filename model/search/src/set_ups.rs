@@ -1,14 +1,15 @@
 //! Chooses the size and the settings of the cluster in each case of a target file. Each pair of values comes early, and
 //! most cases in a row have the same set-up, so that they can continue from one snapshot.
 
-use super::scheduler::BLOCK;
 use schism_history::seed::Seed;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
+/// The number of random cases in a block.
+pub const BLOCK: u64 = 3;
 /// The first block has the first value of each setting. The cases from there up to this number mostly have the last,
 /// which is often a small limit. Then each batch draws its values.
-const LAST_VALUES_UNTIL: u64 = 48;
+const LAST_VALUES_UNTIL: u64 = 24;
 /// Maximum number of set-ups that are planned for their pairs.
 const ROWS_MAX: usize = 512;
 
@@ -92,12 +93,11 @@ impl SetUps {
             .collect()
     }
 
-    /// The number of nodes of a case, and the settings that differ from their first values. A block has `walks` walks,
-    /// and all but its first go through the pairs.
-    pub fn of_case(&self, number: u64, walks: u64, batch: Seed) -> (u32, Vec<(String, String)>) {
+    /// The number of nodes of a case, and the settings that differ from their first values. All but the first case of a
+    /// block go through the pairs.
+    pub fn of_case(&self, number: u64, batch: Seed) -> (u32, Vec<(String, String)>) {
         let (block, nth) = (number / BLOCK, number % BLOCK);
-        let turn =
-            (block > 0 && (1..walks).contains(&nth)).then(|| (block - 1) * (walks - 1) + nth - 1);
+        let turn = (block > 0 && nth > 0).then(|| (block - 1) * (BLOCK - 1) + nth - 1);
         let row = turn.and_then(|turn| self.rows.get(turn as usize)).cloned();
         let row = row.unwrap_or_else(|| self.usual_row(block, batch));
         let changed = self.settings.iter().zip(&row[1..]).filter(|(_, index)| **index > 0);
@@ -105,6 +105,17 @@ impl SetUps {
             self.sizes[row[0]],
             changed.map(|((name, values), index)| (name.clone(), values[*index].clone())).collect(),
         )
+    }
+
+    /// The fewest choices of settings that have each value but the first ones. The first choice has the last values.
+    pub fn unusual_values(settings: &[(String, Vec<String>)]) -> Vec<Vec<(String, String)>> {
+        let choice = |nth: usize| {
+            let values = settings.iter().filter_map(|(name, values)| {
+                Some((name.clone(), values.iter().skip(1).nth_back(nth)?.clone()))
+            });
+            Some(Vec::from_iter(values)).filter(|choice| !choice.is_empty())
+        };
+        (0..).map_while(choice).collect()
     }
 
     /// Whether a search could have a cluster with these settings.
@@ -127,8 +138,8 @@ mod tests {
         };
         let set_ups = SetUps::new(3..=4, vec![setting("a", 2), setting("b", 3), setting("c", 2)]);
         let mut pairs = BTreeSet::new();
-        for number in (0..24).filter(|number| number % BLOCK < 3) {
-            let (nodes, settings) = set_ups.of_case(number, 3, Seed(1));
+        for number in 0..12 {
+            let (nodes, settings) = set_ups.of_case(number, Seed(1));
             let value = |name| {
                 settings
                     .iter()
@@ -144,7 +155,7 @@ mod tests {
             .zip(["1", "2", "1"])
             .map(|(name, value)| (name.into(), value.into()));
         assert_eq!(
-            [0, 6].map(|number| set_ups.of_case(number, 3, Seed(1))),
+            [0, 3].map(|number| set_ups.of_case(number, Seed(1))),
             [(4, vec![]), (3, last.collect())]
         );
     }

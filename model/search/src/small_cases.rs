@@ -1,8 +1,8 @@
 //! Enumerates the *small cases* of a search, as a model checker explores a bounded space: smallest first.
 //!
 //! A few short runs without faults show the injection points of a system. *Level 1* is each fault at each point.
-//! *Level 2* is each ordered pair of faults: first on the same node or link, and then at the new points that the first
-//! fault reveals. The idea follows lineage-driven fault injection (Alvaro and others, SIGMOD 2015), Filibuster
+//! *Level 2* is each ordered pair of faults: first with an ending or on the same node or link, and then at the new points
+//! that the first fault reveals. The idea follows lineage-driven fault injection (Alvaro and others, SIGMOD 2015), Filibuster
 //! (Meiklejohn and others, SoCC 2021), ALICE (Pillai and others, OSDI 2014) and the bounds of CHESS (Musuvathi and
 //! Qadeer, PLDI 2007).
 //!
@@ -10,6 +10,7 @@
 
 mod base_runs;
 mod cluster;
+mod discoveries;
 mod injection_name;
 mod injections;
 mod lengths;
@@ -17,17 +18,19 @@ mod script;
 mod workload;
 
 use crate::case::Case;
+use crate::generate::endings::Ending;
 use crate::generate::episodes::Scales;
 use crate::generate::timeouts::Timeouts;
 use crate::generate::whole_system::{SystemParts, step_at_start};
 use crate::generate::{CaseSource, CaseStyle, Shape};
 use base_runs::{BaseRuns, Point, make_base_runs, points_of};
 use cluster::{Cluster, node_of};
+pub use discoveries::{Candidate, Discoveries};
 use injection_name::Name;
 use injections::{Injection, Table};
 use lengths::{Lengths, Span};
 use schism_core::availability::Availability;
-use schism_core::fault::{Fault, FaultKind, Target, TestKind};
+use schism_core::fault::{Caller, Fault, FaultKind, Target, TestKind};
 use schism_core::schedule::{Action, Anchor, Schedule, Timing, When};
 use schism_history::seed::Seed;
 use schism_history::time::Time;
@@ -63,7 +66,8 @@ impl ObservedRun {
     /// The number of different things that its nodes did in its last step.
     fn variety(&self) -> usize {
         let began = self.steps.last().and_then(|step| step.ran_at).map_or(Time::ZERO, |at| at.time);
-        let points = self.points.iter().filter(|it| (began..=self.last_answer).contains(&it.at));
+        let points = self.points.iter().filter(|it| !it.is_silent());
+        let points = points.filter(|it| (began..=self.last_answer).contains(&it.at));
         points.map(|it| (it.node, it.kind)).collect::<BTreeSet<_>>().len()
     }
 }
@@ -85,6 +89,10 @@ pub struct Survey<'a, Op> {
     pub has_sticky_clients: bool,
     /// Whether a case may have more requests than `shape` says, because the user has not chosen that number.
     pub may_add_requests: bool,
+    /// The choices of settings that get base runs beside the first values.
+    pub settings: Vec<Vec<(String, String)>>,
+    /// Whether the setup writes a value, unless a step makes it skip that.
+    pub has_setup_write: bool,
     /// `None` unless runs repeat and show their points. Faults then begin only at rest, and at acknowledgements.
     pub run: Option<Observe<'a, Op>>,
 }
@@ -106,7 +114,14 @@ enum Member {
         second: u32,
         is_quiet: bool,
     },
+    WithEnding(u32, Ending),
+    /// A lost reply, and that of the next attempt.
+    WithRetry(u32),
     Revealed(u32),
+    /// See [`Discoveries`].
+    Discovered {
+        is_single: bool,
+    },
 }
 
 /// Says which steps make a case a small one.
@@ -119,7 +134,7 @@ pub struct Plan {
 
 impl Plan {
     pub const fn is_single(&self) -> bool {
-        matches!(self.member, Member::Single(_))
+        matches!(self.member, Member::Single(_) | Member::Discovered { is_single: true })
     }
 
     /// The counts for one run. A fault that had no effect, or that came at another time than its point, covers nothing.
@@ -149,6 +164,7 @@ pub struct Enumeration<Op> {
     cluster: Cluster<Op>,
     runs: BaseRuns<Op>,
     final_commands: Vec<String>,
+    has_drivers: bool,
     points: u64,
     /// Level 1, and the faults that can follow each of these on a node.
     singles: Vec<Injection>,
@@ -173,6 +189,7 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
         let (singles, points) = list_singles(&cluster, &runs, survey.may_add_requests);
         let mut all = Enumeration {
             final_commands: survey.parts.commands(TestKind::is_final),
+            has_drivers: !survey.parts.commands(TestKind::is_driver).is_empty(),
             new_points: singles.iter().map(|_| OnceLock::new()).collect(),
             second_faults: Vec::new(),
             first_level: Vec::new(),
@@ -212,6 +229,23 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
         self.first_level.len() as u64
     }
 
+    /// The number of cases, as far as the runs so far have revealed them. It is an upper bound once level 2 reaches those.
+    #[expect(clippy::len_without_is_empty, reason = "nothing asks that")]
+    pub fn len(&self) -> u64 {
+        let revealed = if self.has_second_level() { REVEALED_POINTS_MAX } else { 0 };
+        (self.first_level.len() + self.pairs.len() + revealed) as u64
+    }
+
+    /// The time in which the periodic work that follows a write is done.
+    pub const fn background_time(&self) -> Duration {
+        self.cluster.lengths.background
+    }
+
+    /// Whether it has drivers. Their base runs stand for only a few of their random choices.
+    pub const fn has_drivers(&self) -> bool {
+        self.has_drivers
+    }
+
     /// Lists the pairs on one node or link. A fault at rest is also followed by the faults of the other classes.
     fn list_pairs(&mut self) -> Vec<(usize, Member)> {
         let (cluster, mut seconds, mut pairs) = (&self.cluster, Vec::new(), Vec::new());
@@ -228,6 +262,15 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
                     .cloned(),
             );
             let mut rank = 0;
+            pairs.extend(single.at_retry().map(|_| (first, Member::WithRetry(first as u32))));
+            let has_formed = !self.runs.bases[single.base].begins_unformed();
+            let mut endings = Ending::possible(&cluster.shape, single.affected_node());
+            endings
+                .retain(|it| *it != Ending::BackgroundWork && has_formed && !cluster.is_real_time);
+            for ending in endings {
+                rank += 1;
+                pairs.push(((first + 1) * rank, Member::WithEnding(first as u32, ending)));
+            }
             for node in nodes {
                 let known =
                     ranges.iter().find(|(other, _)| *other == node).map(|(_, range)| range.clone());
@@ -383,7 +426,11 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
         };
         let (schedule, plan) = self.write(member, index);
         let name = if plan.is_single() { "single fault" } else { "pair of faults" };
-        Some(Case { plan: Some(plan), ..Case::new(schedule, name) })
+        let mut case = Case { plan: Some(plan), ..Case::new(schedule, name) };
+        if let Member::WithEnding(_, ending) = member {
+            case.episodes.push(ending.name());
+        }
+        Some(case)
     }
 
     /// The cases from this index on that have only these kinds of fault, and need no further run to be listed.
@@ -399,7 +446,13 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
                 has_kind(&self.singles[first as usize])
                     && has_kind(&self.second_faults[second as usize])
             }
-            Member::Revealed(_) => false,
+            Member::WithRetry(index) => has_kind(&self.singles[index as usize]),
+            Member::WithEnding(index, ending) => {
+                let first = &self.singles[index as usize];
+                let outages = ending.outages(&self.cluster.shape, first.affected_node());
+                has_kind(first) && outages.iter().all(|(_, kind)| kinds.contains(kind))
+            }
+            Member::Revealed(_) | Member::Discovered { .. } => false,
         };
         let members = self
             .first_level
@@ -409,18 +462,25 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
         (0..).zip(members.filter(is_wanted)).map(|(turn, member)| self.write(*member, turn).0)
     }
 
-    /// The final test commands take turns.
     fn write(&self, member: Member, turn: u64) -> (Schedule<Op>, Plan) {
         let revealed =
             |index: u32| &self.revealed.get().expect("it has listed this case")[index as usize];
         let first = &self.singles[match member {
             Member::Single(first) | Member::Pair { first, .. } => first,
+            Member::WithEnding(first, _) | Member::WithRetry(first) => first,
+            Member::Discovered { .. } => unreachable!("it is in no list of the enumeration"),
             Member::Revealed(index) => revealed(index).0,
         } as usize];
         let mut script = Script::new(&self.cluster, &self.runs.bases[first.base]);
         match (member, first.unanswered_for) {
             (Member::Pair { second, is_quiet, .. }, _) => {
                 script.pair(first, &self.second_faults[second as usize], is_quiet);
+            }
+            (Member::WithEnding(_, ending), _) => script.with_ending(first, ending),
+            (Member::WithRetry(_), _) => {
+                let faults = first.faults.iter().cloned().chain(first.at_retry()).collect();
+                // The reply to another request would take the place of the second one.
+                script.single(&Injection { faults, is_quiet: true, ..first.clone() }, false);
             }
             (_, Some(time)) => script.leave_unanswered(first, time),
             _ if first.is_thread_delay() => script.overtake(first),
@@ -429,13 +489,26 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
         if let Member::Revealed(index) = member {
             script.single(&revealed(index).1, false);
         }
-        let Script { mut steps, planned, .. } = script;
+        self.finish(script, member, turn)
+    }
+
+    /// The final test commands take turns.
+    fn finish(&self, script: Script<'_, Op>, member: Member, turn: u64) -> (Schedule<Op>, Plan) {
+        let Script { base, mut steps, planned, .. } = script;
         if self.final_commands.len() > 1 {
             steps.push(step_at_start(
                 &self.final_commands[turn as usize % self.final_commands.len()],
             ));
         }
-        (self.cluster.schedule(steps), Plan { member, steps: planned })
+        let loses_reply = planned.iter().any(|step| {
+            matches!(&steps[*step].action, Action::Fault(Fault::Intercept(it)) if it.caller != Caller::Clients)
+        });
+        let mut schedule = self.cluster.schedule(base.header.as_ref(), steps);
+        if loses_reply {
+            // The caller may back off before its next attempt.
+            schedule.timing.linger = schedule.timing.linger.max(self.cluster.lengths.recovery);
+        }
+        (schedule, Plan { member, steps: planned })
     }
 
     /// The size of the space. Pairs at new points count as far as the runs so far have revealed them.
@@ -445,9 +518,11 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
         let level =
             |total: usize| LevelCoverage { total: total as u64, ..LevelCoverage::default() };
         let pairs = self.first_level.len() - singles + self.pairs.len() + revealed;
+        let left_out = self.runs.left_out.iter().map(|it| Table::at_point(&self.cluster, it).len());
+        let left_out: Vec<usize> = left_out.filter(|faults: &usize| *faults > 0).collect();
         SmallCaseCoverage {
-            points: self.points,
-            single_faults: level(singles),
+            points: self.points + left_out.len() as u64,
+            single_faults: level(singles + left_out.iter().sum::<usize>()),
             pairs: level(pairs),
         }
     }
@@ -488,6 +563,7 @@ fn describe<Op>(survey: &Survey<'_, Op>) -> Cluster<Op> {
         availability: survey.availability.clone(),
         can_apply: source.can_apply,
         is_read: source.operations.is_read,
+        read_back: source.operations.read_back,
         representatives: Vec::new(),
         writers: Vec::new(),
         classes: Vec::new(),
@@ -539,6 +615,7 @@ fn list_singles<Op>(
                     it.span,
                     it.is_quiet,
                     it.is_overtaken,
+                    it.late_node,
                 )))
         });
     }

@@ -193,7 +193,7 @@ impl<T: GuardedNode> ClaimGuard for [T] {
                     || roles.iter().any(|role| claim.nodes_called(role).contains(&node))
             })
         };
-        let targets = fault.targets();
+        let targets = fault.affected_targets();
         // A fault between two nodes concerns both. One that concerns more is not limited to a role.
         if roles.is_empty() || (targets.len() <= 2 && targets.iter().any(is_allowed)) {
             return Ok(());

@@ -11,15 +11,24 @@ use schism_recording::injection_point::{InjectionPoint, PointEffect};
 use std::collections::BTreeMap;
 use std::mem::discriminant;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 /// Later effects of a run are not listed. A run without faults has shown its kinds long before.
 const POINTS_MAX: usize = 50_000;
+/// The first operations of one instant on a file are kinds of their own, such as the header and the body of a record.
+const DISTINCT_OPERATIONS: u32 = 4;
+/// Timers that expire sooner after an event mostly belong to the work on that event.
+const QUIET_TIME_MIN: Duration = Duration::from_millis(250);
 
 /// The state that a run needs to list its points.
 #[derive(Default)]
 pub(super) struct PointRecorder {
     /// A digest of the variant of the message that is being handled, with the order number of its event.
     pub message: (u64, u64),
+    /// The order number of the latest event of a timer.
+    pub timer: Option<u64>,
+    /// The time of the latest event of each node, and of its latest input.
+    last_events: BTreeMap<NodeId, [Time; 2]>,
     /// The time of the effects in `earlier`.
     instant: Time,
     /// The numbers of effects of all nodes at that time. A step runs before them, so it has to count them.
@@ -36,7 +45,8 @@ enum Counted {
     Effect(u8),
     Packet(NodeId),
     Reply(NodeId),
-    File(FileCall, String),
+    /// The operations on the files of one pattern, or on all files.
+    File(FileCall, Option<String>),
 }
 
 impl PointRecorder {
@@ -58,6 +68,9 @@ impl<N: Node> Simulator<'_, N> {
             recorder.earlier.clear();
         }
         let effects = std::mem::take(&mut self.process(node).io.effects);
+        if self.process(node).io.host.is_simulated {
+            self.list_timer(&mut recorder, node, &effects);
+        }
         let mut is_first_event = false;
         for (done, effect) in (0..).zip(effects.iter().filter(|it| !it.is_detail())) {
             if done == 0 {
@@ -77,6 +90,34 @@ impl<N: Node> Simulator<'_, N> {
         }
         self.process(node).io.effects = effects;
         self.points = Some(recorder);
+    }
+
+    /// Lists the event of a program if it is a timer's. The times for which the program has waited tell its timers apart.
+    fn list_timer(&mut self, recorder: &mut PointRecorder, node: NodeId, effects: &[Effect<N>]) {
+        let [last_event, last_input] = recorder.last_events.entry(node).or_default();
+        let quiet = self.now.since(std::mem::replace(last_event, self.now));
+        if recorder.timer != Some(self.order) {
+            *last_input = self.now;
+            return;
+        }
+        let closes = effects.iter().find_map(|effect| match effect {
+            Effect::Send { to, body } if to.index() < self.processes.len() => {
+                N::tcp_segment(body).filter(|segment| segment.closes).map(|_| *to)
+            }
+            _ => None,
+        });
+        let closes = closes.filter(|_| self.now.since(*last_input) >= QUIET_TIME_MIN / 10);
+        if closes.is_some() || quiet >= QUIET_TIME_MIN {
+            let scale = closes.is_none().then(|| quiet.as_millis().ilog2());
+            self.trace.remarks.injection_points.push(InjectionPoint {
+                node,
+                role: self.processes[node.index()].role.name,
+                at: self.now,
+                effect: PointEffect::Timer { closes },
+                kind: Seed(4).fork_by_hash(scale).0,
+                crash_point: None,
+            });
+        }
     }
 
     /// The points of one effect, each with the digest of its kind.
@@ -111,24 +152,32 @@ impl<N: Node> Simulator<'_, N> {
             Effect::Sync { file, .. } => (FileCall::Syncs, file),
             _ => return Vec::new(),
         };
+        let mut point = |call, file: Option<String>| {
+            let nth_of_disk = recorder.count(node, Counted::File(call, None));
+            let name = file.clone().map(|name| Counted::File(call, Some(name)));
+            let nth_of_file = name.map_or(1, |name| recorder.count(node, name));
+            (PointEffect::Disk { call, file, nth_of_file, nth_of_disk }, nth_of_file)
+        };
         let files = &self.processes[node.index()].io.stored_files;
         if !files.records_real_files() {
             let kind = cause.fork_by_hash((call, without_numbers(files.name(file))));
-            return vec![(PointEffect::Disk { call, file: None }, kind)];
+            return vec![(point(call, None).0, kind)];
         }
         let operations = self.file_operations(node, effect);
         let operations = operations.iter().filter_map(|it| it.call(self.schedule.kernel()));
-        operations
-            .map(|(call, name)| (call, without_numbers(name)))
-            .filter(|(call, name)| recorder.count(node, Counted::File(*call, name.clone())) == 1)
-            .map(|(call, name)| {
-                let kind = Seed(0).fork_by_hash((call, &name));
-                (PointEffect::Disk { call, file: Some(name) }, kind)
-            })
-            .collect()
+        let mut names =
+            Vec::from_iter(operations.map(|(call, name)| (call, without_numbers(name))));
+        // No crash separates the operations of one effect.
+        names.dedup();
+        let points = names.into_iter().map(|(call, name)| {
+            let kind = Seed(0).fork_by_hash((call, &name));
+            let (effect, nth) = point(call, Some(name));
+            (effect, kind.fork(nth.min(DISTINCT_OPERATIONS).into()))
+        });
+        points.collect()
     }
 
-    /// Only the first segment of a request, a reply or another message is a point.
+    /// Only the first segment of a connection, a request, a reply or another message is a point.
     fn classify_segment(
         &mut self,
         recorder: &mut PointRecorder,
@@ -138,6 +187,9 @@ impl<N: Node> Simulator<'_, N> {
     ) -> Option<(PointEffect, Seed)> {
         let peer = Some(to).filter(|_| to.index() < self.processes.len());
         let index = self.trace.remarks.injection_points.len();
+        if segment.opens {
+            return Some((PointEffect::Connection { to: peer? }, Seed(3)));
+        }
         let size = segment.size.checked_ilog2()?;
         if !self.is_reply(link, body, segment) {
             let last = recorder.last_data.get(&segment.ends);

@@ -5,7 +5,7 @@ use super::process::{DownCause, PendingCrash};
 use super::run_step::{FaultStart, NOTE_NOT_TRIGGERED, NoEffectReason};
 use super::{MessageInTransit, Simulator};
 use schism_core::fault::{Caller, CrashPoint, EffectKind, Interception, LINK_RESETS, LinkFault};
-use schism_core::fault::{ReplyKind, ReplyLoss, Seen, Segment};
+use schism_core::fault::{Fault, ReplyKind, ReplyLoss, Seen, Segment};
 use schism_core::node::{Effect, Node};
 use schism_history::id::NodeId;
 use schism_history::seed::{Ratio, Seed};
@@ -35,14 +35,21 @@ struct WaitingStep {
     what: Interception,
 }
 
+/// A reply that is blocked until its caller gives up.
 struct Cut {
     step: usize,
+    loss: ReplyLoss,
     /// The server and the caller, and their addresses.
     link: [NodeId; 2],
     ends: [SocketAddr; 2],
     until: Time,
     /// The number of events before it.
     events: u64,
+}
+
+/// Whether the reply, and the later messages of its link, arrive when the fault ends.
+const fn keeps_messages(loss: ReplyLoss) -> bool {
+    matches!(loss, ReplyLoss::Hold(_) | ReplyLoss::Delay(_) | ReplyLoss::Pause(_))
 }
 
 /// Extends the note of a step that still waits by a kind of request that it has let pass, so that a typo shows.
@@ -87,12 +94,23 @@ impl<N: Node> Simulator<'_, N> {
         if what.loss == ReplyLoss::Reset && ReplyLoss::reset_word(&self.schedule.claim).is_none() {
             return Err(format!("the fault model does not name {LINK_RESETS}"));
         }
+        if what.caller == Caller::Clients && keeps_messages(what.loss) {
+            return Err("only a reply to a node can be held back".to_owned());
+        }
+        if let ReplyLoss::Pause(_) = what.loss {
+            self.may_go_down(server.ok_or("a pause needs the node that replies")?)?;
+        }
         if what.loss == ReplyLoss::Crash {
             let id = server.ok_or("a crash needs the node that replies")?;
             self.may_go_down(id)?;
             let point = CrashPoint::Before(EffectKind::Answer);
-            self.process(id).pending_crash =
-                Some(PendingCrash { point, down: DownCause::Crash, step, awaits_file: true });
+            self.process(id).pending_crash = Some(PendingCrash {
+                point,
+                down: DownCause::Crash,
+                step,
+                awaits_file: true,
+                matches: 0,
+            });
         }
         self.replies.waiting.push(WaitingStep { step, link: [server, caller], what: what.clone() });
         Ok(server.map_or(FaultStart::LaterAnywhere, FaultStart::Later))
@@ -116,7 +134,7 @@ impl<N: Node> Simulator<'_, N> {
                 _ => {
                     caller.index() < self.processes.len()
                         && !self.network.links.is_cut(server, caller)
-                        && !self.is_cut_at_reply([server, caller])
+                        && self.replies.cuts.iter().all(|cut| cut.link != [server, caller])
                 }
             }
     }
@@ -169,6 +187,9 @@ impl<N: Node> Simulator<'_, N> {
         let fault = match loss {
             ReplyLoss::Reset => "the connection was reset",
             ReplyLoss::Cut(_) => "the link back was cut",
+            ReplyLoss::Hold(_) | ReplyLoss::Delay(_) => "the link back began to hold messages",
+            ReplyLoss::Lose(_) => "the link back began to lose messages",
+            ReplyLoss::Pause(_) => "it was paused",
             ReplyLoss::Crash => "it crashed",
             _ => unreachable!(),
         };
@@ -202,14 +223,18 @@ impl<N: Node> Simulator<'_, N> {
         self.record_split_write(Some(link[0]), link[1], segment);
         if self.is_reply(link, &body, segment) {
             self.note_reply(link, &body, segment);
-            match self.take_due_step(link, &body, |it| it.what.loss != ReplyLoss::Crash) {
-                Some((step, ReplyLoss::Cut(lasts))) => self.begin_cut(step, link, segment, lasts),
-                Some(_) => {
+            let may_pause = !self.replies.waiting.is_empty() && self.may_go_down(link[0]).is_ok();
+            let is_selected = |it: &WaitingStep| match it.what.loss {
+                ReplyLoss::Pause(_) => may_pause,
+                loss => loss != ReplyLoss::Crash,
+            };
+            if let Some((step, mut loss)) = self.take_due_step(link, &body, is_selected) {
+                let Some(&mut lasts) = loss.blocks_for() else {
                     self.capture_lost_reply(link, &body, LossCause::Dropped);
                     // The server learns of the reset when it sends its reply again.
                     return N::reset_instead(&body);
-                }
-                None => {}
+                };
+                self.begin_cut((step, loss), link, segment, lasts);
             }
         }
         // The clients share their machine with the operator, so only their connection is cut.
@@ -221,10 +246,24 @@ impl<N: Node> Simulator<'_, N> {
         Some(body)
     }
 
-    fn begin_cut(&mut self, step: usize, link: [NodeId; 2], reply: Segment, lasts: Duration) {
+    fn begin_cut(
+        &mut self,
+        (step, loss): (usize, ReplyLoss),
+        link: [NodeId; 2],
+        reply: Segment,
+        lasts: Duration,
+    ) {
         let (until, events) = (self.now + lasts, self.trace.counts.events);
-        self.replies.cuts.push(Cut { step, link, ends: reply.ends, until, events });
-        if self.is_operator(link[1]) {
+        self.replies.cuts.push(Cut { step, loss, link, ends: reply.ends, until, events });
+        if let ReplyLoss::Pause(_) = loss {
+            self.pause(link[0]);
+        }
+        if keeps_messages(loss) {
+            // Ignore the error: another step may hold the link already.
+            let hold = Fault::Hold { from: link[0].into(), to: link[1].into() };
+            let _ = self.apply_network_fault(step, &hold);
+        }
+        if self.is_operator(link[1]) || keeps_messages(loss) {
             self.defer(lasts, super::DeferredAction::EndLinkFault { step });
         } else {
             // Properties ask the network which links have faults.
@@ -235,7 +274,7 @@ impl<N: Node> Simulator<'_, N> {
 
     #[inline]
     pub(super) fn is_cut_at_reply(&self, link: [NodeId; 2]) -> bool {
-        self.replies.cuts.iter().any(|cut| cut.link == link)
+        self.replies.cuts.iter().any(|cut| cut.link == link && !keeps_messages(cut.loss))
     }
 
     /// Ends the cut of a connection that its caller gives up with this message. The cut has then outlasted the caller's
@@ -251,11 +290,18 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Forgets the cut of a step, if it has one, and leaves the caller time to react.
     pub(super) fn forget_cut(&mut self, step: usize) {
-        if self.has_cut(step) {
-            self.replies.cuts.retain(|cut| cut.step != step);
-            self.plan.extend(self.now);
-            self.timeline.mark_changed();
+        let Some(index) = self.replies.cuts.iter().position(|cut| cut.step == step) else { return };
+        let Cut { loss, link: [server, caller], .. } = self.replies.cuts.remove(index);
+        if keeps_messages(loss) {
+            // Ignore the error: another step may have released the link.
+            let release = Fault::Release { from: server.into(), to: caller.into() };
+            let _ = self.apply_network_fault(step, &release);
         }
+        if let ReplyLoss::Pause(_) = loss {
+            self.resume(server);
+        }
+        self.plan.extend(self.now);
+        self.timeline.mark_changed();
     }
 
     pub(super) fn has_cut(&self, step: usize) -> bool {

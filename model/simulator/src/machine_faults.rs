@@ -51,26 +51,16 @@ impl<N: Node> Simulator<'_, N> {
             }
         }
         match fault {
-            DiskFault::Fails { .. } | DiskFault::Full { .. } => {
+            DiskFault::Fails { call, kept_percent } => {
+                self.fail_call(id, (1, call), (step, kept_percent))?;
+            }
+            DiskFault::FailsLater { nth, call, kept_percent } => {
+                self.fail_call(id, (nth, call), (step, kept_percent))?;
+            }
+            DiskFault::Full { lasts, kept_percent } => {
                 self.may_go_down(id)?;
-                let faults = self.disk_faults(id);
-                #[expect(
-                    clippy::wildcard_enum_match_arm,
-                    reason = "the outer match has the others"
-                )]
-                match fault {
-                    DiskFault::Fails { call: DiskCall::Write, kept_percent } => {
-                        faults.next_write = Some((step, kept_percent));
-                    }
-                    DiskFault::Full { lasts, kept_percent } => {
-                        faults.full = Some((step, kept_percent));
-                        self.schedule_fault_end(id, step, lasts);
-                    }
-                    DiskFault::Fails { kept_percent, .. } => {
-                        faults.next_sync = Some((step, kept_percent));
-                    }
-                    _ => {}
-                }
+                self.disk_faults(id).full = Some((step, kept_percent));
+                self.schedule_fault_end(id, step, lasts);
             }
             DiskFault::Slow { by, lasts } => {
                 let host = &self.process(id).io.host;
@@ -107,6 +97,22 @@ impl<N: Node> Simulator<'_, N> {
             _ => unreachable!(),
         }
         Ok(FaultStart::Later(id))
+    }
+
+    /// Lets the call with this number fail. `fault` holds the step, and the percentage of data that is kept.
+    fn fail_call(
+        &mut self,
+        id: NodeId,
+        (nth, call): (u32, DiskCall),
+        fault: (usize, u8),
+    ) -> Result<(), NoEffectReason> {
+        self.may_go_down(id)?;
+        let (faults, spared) = (self.disk_faults(id), nth.saturating_sub(1));
+        match call {
+            DiskCall::Write => (faults.next_write, faults.spared_writes) = (Some(fault), spared),
+            DiskCall::Sync => (faults.next_sync, faults.spared_syncs) = (Some(fault), spared),
+        }
+        Ok(())
     }
 
     pub(crate) fn write_back(&mut self, node: &Target) -> Result<FaultStart, NoEffectReason> {

@@ -92,6 +92,8 @@ pub(crate) struct PendingCrash {
     pub step: usize,
     /// Whether the operation on a file or the reply that its step names replaces the point.
     pub awaits_file: bool,
+    /// The number of matching operations on files so far.
+    pub matches: u32,
 }
 
 /// A shutdown that takes more than one event.
@@ -345,6 +347,9 @@ impl<N: Node> Simulator<'_, N> {
         if self.records_events() && !self.processes[id.index()].is_blocked() {
             let text = trace_recorder::brief(&value);
             self.record(None, Some(id), || EventKind::Timer(text));
+        }
+        if let Some(recorder) = &mut self.points {
+            recorder.timer = Some(self.order);
         }
         self.handle_event(id, Event::Timer(value), key, None);
     }

@@ -70,7 +70,8 @@ impl<N: Node> Simulator<'_, N> {
                 }
                 let down = kept.map_or(DownCause::Crash, DownCause::PowerLoss);
                 let point = CrashPoint::Before(EffectKind::Sync);
-                process.pending_crash = Some(PendingCrash { point, down, step, awaits_file: true });
+                process.pending_crash =
+                    Some(PendingCrash { point, down, step, awaits_file: true, matches: 0 });
                 Ok(FaultStart::Later(id))
             }
             Fault::Stall { ref node, nth, every, by, lasts } => {
@@ -170,8 +171,12 @@ impl<N: Node> Simulator<'_, N> {
             return false;
         };
         let kernel = self.schedule.kernel();
-        let is_reached =
-            self.file_operations(id, effect).iter().any(|it| point.matches(it, kernel));
+        if !self.file_operations(id, effect).iter().any(|it| point.matches(it, kernel)) {
+            return false;
+        }
+        let crash = PendingCrash { matches: crash.matches + 1, ..crash };
+        self.process(id).pending_crash = Some(crash);
+        let is_reached = crash.matches >= point.nth;
         if is_reached && point.is_after {
             let rest = match effect {
                 Effect::Sync { later_effects, .. }
@@ -192,6 +197,7 @@ impl<N: Node> Simulator<'_, N> {
     #[cold]
     pub(super) fn note_program_event(&mut self, id: NodeId) {
         self.record_stalls(id);
+        self.trace.remarks.system_calls += std::mem::take(&mut self.process(id).io.host.calls);
         let seen = std::mem::take(&mut self.process(id).io.host.seen);
         seen.into_iter().for_each(|what| self.note_sighting(id, what));
     }

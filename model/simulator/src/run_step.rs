@@ -351,7 +351,7 @@ impl<N: Node> Simulator<'_, N> {
             return Ok(FaultStart::Now(Some(id)));
         };
         self.process(id).pending_crash =
-            Some(PendingCrash { point, down, step, awaits_file: false });
+            Some(PendingCrash { point, down, step, awaits_file: false, matches: 0 });
         Ok(FaultStart::Later(id))
     }
 

@@ -35,6 +35,8 @@ mod groups;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod half_open;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod injection_points;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod inputs;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod later_changes;

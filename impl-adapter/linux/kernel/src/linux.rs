@@ -118,6 +118,9 @@ impl From<Errno> for Interruption {
     }
 }
 
+/// The start or the end of a program takes about as much real time as this number of other calls.
+const COSTLY_CALL: u32 = 600;
+
 /// For the errors of real calls.
 impl From<std::io::Error> for Interruption {
     fn from(error: std::io::Error) -> Interruption {
@@ -231,6 +234,8 @@ struct Kernel {
     ordinary_places: std::collections::BTreeSet<u64>,
     /// Number of calls in this event.
     calls: u32,
+    /// Number of calls that have started or ended a program, since the last [`Step`].
+    costly_calls: u32,
     /// Whether this event has [`Input::DeferThreads`].
     defers_threads: bool,
     busy: busy_loops::BusyEvents,
@@ -272,6 +277,7 @@ impl Kernel {
             counted_streaks: 0,
             ordinary_places: std::collections::BTreeSet::new(),
             calls: 0,
+            costly_calls: 0,
             defers_threads: false,
             busy: busy_loops::BusyEvents::default(),
             ending: None,
@@ -363,17 +369,20 @@ impl Kernel {
         self.processes.has_freed_host = false;
         if let [Input::Survey(scope)] = inputs[..] {
             let outputs = vec![Output::Survey(Box::new(self.survey(scope)))];
-            return Step { now: self.clocks.now, outputs, wake_at: None, ending: self.ending };
+            return Step { now: self.clocks.now, outputs, ending: self.ending, ..Step::default() };
         }
         let mut due = self.handle_event(clocks, inputs);
+        let mut calls = self.calls;
         while due < horizon && OUTPUTS.with_borrow(Vec::is_empty) && !self.processes.has_freed_host
         {
             due = self.handle_event(Clocks { now: due, ..clocks }, Vec::new());
+            calls = calls.saturating_add(self.calls);
         }
         let wake_at = (due != NEVER).then_some(due);
         let mut outputs = OUTPUTS.take();
         outputs.append(&mut self.processes.late_outputs);
-        Step { now: self.clocks.now, outputs, wake_at, ending: self.ending }
+        let calls = calls.saturating_add(std::mem::take(&mut self.costly_calls) * COSTLY_CALL);
+        Step { now: self.clocks.now, outputs, wake_at, ending: self.ending, calls }
     }
 
     /// Reports once that the run has no verdict. The reason follows the node's name.

@@ -372,6 +372,8 @@ pub struct DiskFaults {
     pub write: Option<u8>,
     /// The next sync fails.
     pub sync: Option<u8>,
+    /// For each of those two faults, a number that identifies it, and how many calls succeed before it.
+    pub spared: [Option<(usize, u32)>; 2],
     /// The disk is full.
     pub full: Option<u8>,
     /// The next write is torn (`true`) or misdirected (`false`).
@@ -509,6 +511,8 @@ pub struct Step {
     pub wake_at: Option<Nanoseconds>,
     /// Set if the first process has ended. The others end with it.
     pub ending: Option<Ending>,
+    /// The number of system calls in the event, as a measure of its cost. Those that start or end a program count as many.
+    pub calls: u32,
 }
 
 impl Step {

@@ -71,8 +71,8 @@ impl NodeDisk {
             [write, full].map(|kept| kept.map(|kept| if is_partial { kept } else { 0 }));
         let delay = io.disk().sync_delay().map_or(0, |(_, delay)| delay.as_nanos());
         let sync_delay = delay.try_into().unwrap_or(u64::MAX);
-        let faults =
-            DiskFaults { write, sync, full, tears: io.disk().pending_corruption(), sync_delay };
+        let (spared, tears) = (io.disk().spared_calls(), io.disk().pending_corruption());
+        let faults = DiskFaults { write, sync, spared, full, tears, sync_delay };
         (std::mem::replace(&mut self.faults, faults) != faults).then_some(faults)
     }
 

@@ -88,7 +88,8 @@ pub fn tcp_segment(message: &Message) -> Option<Segment> {
     let closes = matches!(packet.header?.kind, SegmentKind::Fin | SegmentKind::Reset);
     let ends = [packet.from, packet.to];
     let &Packet { reply, split_length, .. } = packet;
-    Some(Segment { ends, reply, size: packet.size(), split_length, closes })
+    let opens = matches!(packet.header?.kind, SegmentKind::Syn);
+    Some(Segment { ends, reply, size: packet.size(), split_length, closes, opens })
 }
 
 /// See [`Node::reset_instead`].

@@ -14,6 +14,7 @@ pub(crate) fn note_sightings<N: Node>(
     reached: Vec<u32>,
     io: &mut Io<N>,
 ) {
+    io.host.calls += u64::from(step.calls);
     let nodes = io.peers().len() + 1;
     let seen = step.outputs.iter().filter_map(|output| match output {
         Output::Log(line) => Some(Seen::Log(kind_of_line(line).into())),

@@ -79,6 +79,7 @@ pub(super) fn admit_step(
     target: Option<(NodeId, ActionState)>,
 ) -> Result<Option<Instruction>, String> {
     match (step, target) {
+        (OperatorStep::SkipSetupWrite, _) => Ok(None),
         (OperatorStep::Contact(_), Some((node, state))) if state.place == Place::Inside => {
             let may_be_down = claim.has_hazard(Hazard::CarelessActions);
             Ok(Some(Instruction::Contact(ChosenContact { node: node.0, may_be_down })))

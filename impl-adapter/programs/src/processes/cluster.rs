@@ -173,6 +173,8 @@ pub(super) struct ProcessCluster<H> {
     next_contact: Option<super::action_state::ChosenContact>,
     /// Whether the steps begin before the cluster has formed.
     begins_unformed: bool,
+    /// Whether the setup leaves the first write to the steps.
+    skips_setup_write: bool,
     /// The nodes that do not open their optional port without faults, and so are ready without it.
     unused_ports: Vec<NodeId>,
     /// When the simulator was last told what the setup waits for.
@@ -345,6 +347,7 @@ where
             actions_begun: 0,
             next_contact: None,
             begins_unformed: schedule.begins_unformed(),
+            skips_setup_write: schedule.skips_setup_write(),
             unused_ports: Vec::new(),
             upgrade_jobs: UpgradeJob::of_roles(&system.roles),
             hosted: Vec::new(),

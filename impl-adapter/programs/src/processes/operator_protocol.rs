@@ -40,6 +40,8 @@ pub(in crate::processes) struct Start {
     pub serving: Option<Vec<u32>>,
     /// Whether the steps begin before the cluster has formed.
     pub is_unformed: bool,
+    /// Whether the setup leaves the first write to the steps.
+    pub skips_write: bool,
     /// The nodes that are already known to leave their optional port closed.
     pub unused_ports: Vec<u32>,
 }

@@ -250,6 +250,8 @@ impl StoredFiles {
             let PendingDiskFaults {
                 next_write,
                 next_sync,
+                spared_writes,
+                spared_syncs,
                 full,
                 corruption,
                 corrupted_files,
@@ -258,6 +260,10 @@ impl StoredFiles {
             slow.iter().for_each(|(_, delay)| delay.hash(hasher));
             let percent = |fault: &Option<(usize, u8)>| fault.map(|(_, percent)| percent);
             (percent(next_write), percent(next_sync), percent(full)).hash(hasher);
+            [spared_writes, spared_syncs]
+                .iter()
+                .filter(|it| ***it > 0)
+                .for_each(|it| it.hash(hasher));
             corruption.map(|(_, corruption, seed)| (corruption as u8, seed.0)).hash(hasher);
             corrupted_files.iter().for_each(|files| files.hash(hasher));
         }
@@ -640,6 +646,9 @@ pub struct PendingDiskFaults {
     pub next_write: Option<(usize, u8)>,
     /// The next sync fails after making this percentage of the unsynced data durable.
     pub next_sync: Option<(usize, u8)>,
+    /// The numbers of writes and of syncs that succeed before those two faults apply.
+    pub spared_writes: u32,
+    pub spared_syncs: u32,
     /// Every write fails after writing this percentage of its data, because the disk is full.
     pub full: Option<(usize, u8)>,
     /// The next write is corrupted. The seed decides where misdirected data lands.
@@ -663,6 +672,13 @@ pub enum SilentCorruption {
 pub(crate) enum WriteFault {
     Fails { step: usize, fault: DiskError },
     Corrupts { step: usize },
+}
+
+/// Counts a call, and removes the fault if this call meets it.
+pub(crate) fn take_due(fault: &mut Option<(usize, u8)>, spared: &mut u32) -> Option<(usize, u8)> {
+    let is_due = *spared == 0;
+    *spared = spared.saturating_sub(1);
+    fault.take_if(|_| is_due)
 }
 
 impl PendingDiskFaults {
@@ -689,7 +705,7 @@ impl StoredFiles {
     /// `old_len` is the length of the file before the write.
     pub(crate) fn apply_write_fault(&mut self, file: usize, old_len: usize) -> Option<WriteFault> {
         let faults = self.faults.as_mut()?;
-        let fails = match faults.next_write.take() {
+        let fails = match take_due(&mut faults.next_write, &mut faults.spared_writes) {
             Some((step, kept)) => Some((step, kept, DiskError::Failed)),
             None => faults.full.map(|(step, kept)| (step, kept, DiskError::Full)),
         };

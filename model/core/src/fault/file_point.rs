@@ -2,10 +2,11 @@
 
 use super::FilePattern;
 use crate::kernel_version::{KernelBehaviour, KernelVersion};
+use crate::schedule::lexer::ordinal_ending;
 use std::fmt;
 use std::ops::Range;
 
-/// The next operation of one kind on a file with a matching name.
+/// An operation of one kind on a file with a matching name.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]
 pub struct FilePoint {
@@ -15,6 +16,8 @@ pub struct FilePoint {
     pub call: FileCall,
     /// Matches the name that the file got when it was created. For a change of names, that which it has.
     pub files: FilePattern,
+    /// Number of the operation among those that match, from 1, counted from the step on.
+    pub nth: u32,
 }
 
 /// A kind of operation on a real file.
@@ -129,7 +132,14 @@ impl FilePoint {
     #[doc(hidden)]
     #[must_use]
     pub const fn new(is_after: bool, call: FileCall, files: FilePattern) -> FilePoint {
-        FilePoint { is_after, call, files }
+        FilePoint { is_after, call, files, nth: 1 }
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn at_nth(mut self, nth: u32) -> FilePoint {
+        self.nth = nth;
+        self
     }
 
     /// Whether the point is at this operation.
@@ -144,7 +154,11 @@ impl FilePoint {
 impl fmt::Display for FilePoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let order = if self.is_after { "after" } else { "before" };
-        write!(f, "{order} it {} {}", self.call.word(), self.files)
+        write!(f, "{order} it {} {}", self.call.word(), self.files)?;
+        match self.nth {
+            1 => Ok(()),
+            nth => write!(f, " for the {nth}{} time", ordinal_ending(nth)),
+        }
     }
 }
 
@@ -167,7 +181,7 @@ mod tests {
     #[test]
     fn a_point_matches_the_same_operation_on_files_with_other_numbers() {
         let files = FilePattern::new(&without_numbers("00af-12.snap"));
-        let point = FilePoint { is_after: false, call: FileCall::Renames, files };
+        let point = FilePoint::new(false, FileCall::Renames, files);
         assert_eq!(point.to_string(), "before it renames *-*.snap");
         let matches = |operation| point.matches(&operation, KernelVersion::LATEST);
         assert!(matches(FileOperation::Rename { from: "1-2.snap".into(), to: "c".into() }));

@@ -58,6 +58,8 @@ pub enum OperatorStep {
     Revive(Target),
     /// The run begins when the programs start, and not when their cluster has formed.
     Form,
+    /// The setup waits until the cluster answers a read, and writes nothing. A step then makes the first write.
+    SkipSetupWrite,
 }
 
 impl OperatorStep {
@@ -65,7 +67,7 @@ impl OperatorStep {
     #[doc(hidden)]
     pub const fn hazard(&self) -> Option<Hazard> {
         match self {
-            OperatorStep::Contact(_) => None,
+            OperatorStep::Contact(_) | OperatorStep::SkipSetupWrite => None,
             OperatorStep::Revive(_) => Some(Hazard::FormerMembers),
             OperatorStep::Form => Some(Hazard::StartupFaults),
         }
@@ -78,6 +80,7 @@ impl fmt::Display for OperatorStep {
             OperatorStep::Contact(node) => write!(f, "contact {node}"),
             OperatorStep::Revive(node) => write!(f, "revive {node}"),
             OperatorStep::Form => f.write_str("form"),
+            OperatorStep::SkipSetupWrite => f.write_str("skip-setup-write"),
         }
     }
 }

@@ -236,6 +236,8 @@ pub struct HostState {
     pub is_watched: bool,
     /// The things that the program has done in this event.
     pub seen: Vec<Seen>,
+    /// The number of system calls that a watched program has made in this event.
+    pub calls: u64,
     /// The stall that the program's threads have.
     pub stall: Option<super::ActiveStall>,
     /// The warnings that the adapter has raised in this event.

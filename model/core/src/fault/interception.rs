@@ -46,6 +46,14 @@ pub enum ReplyLoss {
     Cut(Duration),
     /// The server crashes.
     Crash,
+    /// The link to the caller holds its messages back, for as long as a cut would last.
+    Hold(Duration),
+    /// Like `Hold`, for a fault model with delays.
+    Delay(Duration),
+    /// Like `Cut`, for a fault model with the loss of messages.
+    Lose(Duration),
+    /// The server is paused, for as long as a cut would last. The reply arrives afterwards.
+    Pause(Duration),
 }
 
 impl Interception {
@@ -79,6 +87,20 @@ impl ReplyLoss {
             ReplyLoss::Reset => FaultKind::Disturbances,
             ReplyLoss::Cut(_) => FaultKind::Partitions,
             ReplyLoss::Crash => FaultKind::Crashes,
+            ReplyLoss::Hold(_) => FaultKind::Holds,
+            ReplyLoss::Delay(_) => FaultKind::Delays,
+            ReplyLoss::Lose(_) => FaultKind::Loss,
+            ReplyLoss::Pause(_) => FaultKind::Pauses,
+        }
+    }
+
+    /// The longest time for which the reply is blocked, if it is.
+    #[doc(hidden)]
+    pub const fn blocks_for(&mut self) -> Option<&mut Duration> {
+        use ReplyLoss::{Crash, Cut, Delay, Hold, Lose, Pause, Reset};
+        match self {
+            Cut(lasts) | Hold(lasts) | Delay(lasts) | Lose(lasts) | Pause(lasts) => Some(lasts),
+            Reset | Crash => None,
         }
     }
 
@@ -88,7 +110,7 @@ impl ReplyLoss {
         [LINK_RESETS, HostFault::ResetConnections.name()].into_iter().find(|it| names(claim, it))
     }
 
-    /// The losses that a search may generate, with cuts of this length.
+    /// The losses that a search may generate. One of them blocks the reply for at most the time `cut`, if any fault can.
     ///
     /// Faults of links spare the clients, and tests may rely on that. So clients lose replies only if the fault model
     /// has another fault that leaves them without one.
@@ -104,7 +126,12 @@ impl ReplyLoss {
             || [Crashes, PowerLoss, Pauses]
                 .into_iter()
                 .any(|kind| claim.includes(kind) && claim.roles(kind).next().is_none());
-        [ReplyLoss::Cut(cut), ReplyLoss::Reset, ReplyLoss::Crash].into_iter().filter(move |loss| {
+        let blocks = [ReplyLoss::Hold, ReplyLoss::Delay, ReplyLoss::Lose, ReplyLoss::Pause];
+        let is_unlimited = |kind| claim.includes(kind) && claim.roles(kind).next().is_none();
+        let block = blocks.map(|block| block(cut)).into_iter().find(|it| is_unlimited(it.kind()));
+        let block = block.filter(|_| !is_for_client && !claim.includes(FaultKind::Partitions));
+        let losses = [block.unwrap_or(ReplyLoss::Cut(cut)), ReplyLoss::Reset, ReplyLoss::Crash];
+        losses.into_iter().filter(move |loss| {
             claim.includes(loss.kind())
                 && (is_possible || *loss == ReplyLoss::Crash)
                 && (*loss != ReplyLoss::Reset || ReplyLoss::reset_word(claim).is_some())
@@ -128,6 +155,8 @@ pub struct Segment {
     pub split_length: Option<usize>,
     /// Whether it is a `FIN` or a `RST`.
     pub closes: bool,
+    /// Whether it is a `SYN`.
+    pub opens: bool,
 }
 
 /// A TCP write that the simulated kernel has split at an arbitrary byte.

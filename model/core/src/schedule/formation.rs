@@ -22,6 +22,15 @@ impl<Op> Schedule<Op> {
         self.asks_for_formation() && self.steps.iter().all(fits_formation)
     }
 
+    /// Whether it has the step `skip-setup-write`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn skips_setup_write(&self) -> bool {
+        self.steps.iter().any(|step| {
+            matches!(step.action, Action::Fault(Fault::Operator(OperatorStep::SkipSetupWrite)))
+        })
+    }
+
     /// A copy without the steps that keep `form` from taking effect; `None` if it has no such step.
     #[doc(hidden)]
     pub fn fit_to_formation(&self) -> Option<Schedule<Op>>

@@ -156,7 +156,7 @@ impl<'a> Line<'a> {
 }
 
 /// The first words of all actions, except requests, which start with a client's name.
-pub(crate) const ACTIONS: [&str; 62] = [
+pub const ACTIONS: [&str; 63] = [
     "crash",
     "power-loss",
     "stop",
@@ -217,6 +217,7 @@ pub(crate) const ACTIONS: [&str; 62] = [
     "contact",
     "revive",
     "form",
+    "skip-setup-write",
     "wake",
     "intercept",
 ];

@@ -181,6 +181,7 @@ fn fault(line: &mut Line) -> Result<Fault> {
         "contact" => Fault::Operator(OperatorStep::Contact(target(line)?)),
         "revive" => Fault::Operator(OperatorStep::Revive(target(line)?)),
         "form" => Fault::Operator(OperatorStep::Form),
+        "skip-setup-write" => Fault::Operator(OperatorStep::SkipSetupWrite),
         "upgrade" | "downgrade" => Fault::version_change(target(line)?, word == "upgrade"),
         _ if MANUAL_STEPS.contains(&word) => Fault::Manual(manual_step(word, line)?),
         _ if NETWORK_FAULTS.contains(&word) => network_fault(word, line)?,
@@ -249,7 +250,12 @@ fn file_point(line: &mut Line) -> Result<Option<FilePoint>> {
     line.expect(&words)?;
     let call = FileCall::ALL.into_iter().find(|call| line.take_if(call.word()));
     let call = call.ok_or_else(|| line.unknown("operation", &FileCall::ALL.map(FileCall::word)))?;
-    Ok(Some(FilePoint { is_after: order == "after", call, files: file_pattern(line)? }))
+    let mut point = FilePoint::new(order == "after", call, file_pattern(line)?);
+    if line.take_if("for") {
+        point.nth = nth_of(line, "call")?;
+        line.expect(&["time"])?;
+    }
+    Ok(Some(point))
 }
 
 fn file_pattern(line: &mut Line) -> Result<FilePattern> {
@@ -359,14 +365,25 @@ fn interception(line: &mut Line) -> Result<Fault> {
     let loss = if line.take_if("reset") {
         ReplyLoss::Reset
     } else if line.take_if("cut") {
-        line.expect(&["for"])?;
-        ReplyLoss::Cut(duration(line)?)
+        ReplyLoss::Cut(duration_after(line, "for")?)
+    } else if line.take_if("hold") {
+        ReplyLoss::Hold(duration_after(line, "for")?)
+    } else if line.take_if("delay") {
+        ReplyLoss::Delay(duration_after(line, "for")?)
+    } else if line.take_if("lose") {
+        ReplyLoss::Lose(duration_after(line, "for")?)
+    } else if line.peek() == "pause" && server.is_none() {
+        return Err(line.error("a pause needs the node that replies, as in `reply of n2`"));
+    } else if line.take_if("pause") {
+        ReplyLoss::Pause(duration_after(line, "for")?)
     } else if line.peek() == "crash" && server.is_none() {
         return Err(line.error("a crash needs the node that replies, as in `reply of n2`"));
     } else if line.take_if("crash") {
         ReplyLoss::Crash
     } else {
-        return Err(line.unknown("fault", &["reset", "cut", "crash"]));
+        return Err(
+            line.unknown("fault", &["reset", "cut", "hold", "delay", "lose", "pause", "crash"])
+        );
     };
     let request = line.take_if("on").then(|| line.as_written(line.rest()).to_owned());
     match &request {
@@ -619,7 +636,11 @@ fn disk_fault(line: &mut Line) -> Result<DiskFault> {
     line.take(word);
     Ok(match word {
         "fails" => {
-            line.expect(&["its", "next"])?;
+            line.expect(&["its"])?;
+            let nth = match ordinal(line.peek()) {
+                Some(_) => nth_of(line, "call")?,
+                None => line.expect(&["next"]).map(|()| 1)?,
+            };
             let call = if line.take_if("write") {
                 DiskCall::Write
             } else if line.take_if("sync") {
@@ -627,7 +648,7 @@ fn disk_fault(line: &mut Line) -> Result<DiskFault> {
             } else {
                 return Err(line.unknown("call", &["write", "sync"]));
             };
-            DiskFault::Fails { call, kept_percent: kept_percent(line)? }
+            DiskFault::failure(nth, call, kept_percent(line)?)
         }
         "is" if line.take_if("full") => DiskFault::Full {
             lasts: duration_after(line, "for")?,
@@ -847,12 +868,18 @@ pub(crate) fn message(line: &mut Line) -> Result<(u32, Target, Target)> {
 
 /// Parses `the 2nd`.
 pub(crate) fn nth(line: &mut Line) -> Result<u32> {
+    nth_of(line, "message")
+}
+
+fn nth_of(line: &mut Line, noun: &str) -> Result<u32> {
     line.take_if("the");
     let word = line.peek();
-    let nth =
-        ordinal(word).ok_or_else(|| line.expected("the number of a message, such as `the 2nd`"))?;
+    let nth = ordinal(word)
+        .ok_or_else(|| line.expected(&format!("the number of a {noun}, such as `the 2nd`")))?;
     if nth == 0 {
-        return Err(line.error("there is no 0th message: messages are counted from the 1st"));
+        return Err(
+            line.error(&format!("there is no 0th {noun}: {noun}s are counted from the 1st"))
+        );
     }
     let nth = line.at_most(nth, u64::from(u32::MAX))? as u32;
     line.take(word);

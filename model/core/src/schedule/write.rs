@@ -307,6 +307,10 @@ impl fmt::Display for Interception {
         match self.loss {
             ReplyLoss::Reset => f.write_str(" and reset")?,
             ReplyLoss::Cut(lasts) => write!(f, " and cut for {}", duration_text(lasts))?,
+            ReplyLoss::Hold(lasts) => write!(f, " and hold for {}", duration_text(lasts))?,
+            ReplyLoss::Delay(lasts) => write!(f, " and delay for {}", duration_text(lasts))?,
+            ReplyLoss::Lose(lasts) => write!(f, " and lose for {}", duration_text(lasts))?,
+            ReplyLoss::Pause(lasts) => write!(f, " and pause for {}", duration_text(lasts))?,
             ReplyLoss::Crash => f.write_str(" and crash")?,
         }
         self.request.iter().try_for_each(|request| write!(f, " on {request}"))

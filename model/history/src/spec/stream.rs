@@ -15,6 +15,9 @@ use std::str::FromStr;
 pub const KEYS: [u64; 2] = [0, 1];
 /// The values from here on belong to the messages with which the final drain begins.
 const FIRST_MARKER: u64 = 9_000_000;
+/// In a schedule, these offsets stand for the oldest and the newest message that awaits an acknowledgement.
+const FIRST: u64 = u64::MAX - 1;
+const LAST: u64 = u64::MAX;
 
 /// The specification of the workload.
 #[derive(Clone, Copy, Debug)]
@@ -29,7 +32,8 @@ pub enum Op {
     Poll(u64),
     /// Acknowledges the delivered messages at these offsets. The response is [`Answer::Done`].
     ///
-    /// In a schedule, `ack k1` stands for all messages that await an acknowledgement. If there are none, the client polls.
+    /// In a schedule, `ack k1` stands for all messages that await an acknowledgement, and `ack k1 first` or `ack k1 last`
+    /// for one of them. If there are none, the client polls.
     Ack(u64, Vec<u64>),
 }
 
@@ -115,9 +119,11 @@ impl Spec for Stream {
     fn generate(draws: &mut Draws, unique: u64) -> Op {
         // A message needs three operations on one key, so most operations share one.
         let key = KEYS[draws.weighted(&[1, 7])];
-        match draws.weighted(&[4, 1, 5]) {
+        match draws.weighted(&[8, 2, 1, 4, 5]) {
             0 => Op::Send(key, unique),
             1 => Op::Poll(key),
+            2 => Op::Ack(key, vec![FIRST]),
+            3 => Op::Ack(key, vec![LAST]),
             _ => Op::Ack(key, Vec::new()),
         }
     }
@@ -133,8 +139,12 @@ impl Spec for Stream {
                 awaits_ack.extend(acked.iter().map(|offset| (*offset, false)));
             }
         }
-        if offsets.is_empty() {
-            offsets.extend(awaits_ack.iter().filter(|(_, awaits)| **awaits).map(|it| *it.0));
+        let mut open = awaits_ack.iter().filter(|(_, awaits)| **awaits).map(|it| *it.0);
+        match offsets[..] {
+            [] => offsets.extend(open),
+            [FIRST] => offsets = Vec::from_iter(open.next()),
+            [LAST] => offsets = Vec::from_iter(open.next_back()),
+            _ => {}
         }
         // A client cannot acknowledge a message that was never delivered.
         offsets.retain(|offset| awaits_ack.contains_key(offset));
@@ -164,7 +174,11 @@ impl Spec for Stream {
     }
 
     fn simplify(op: &Op) -> Vec<Op> {
-        Vec::from_iter(matches!(op, Op::Ack(..)).then(|| Op::Poll(op.key())))
+        match op {
+            Op::Ack(key, offsets) if offsets.is_empty() => vec![Op::Poll(*key)],
+            Op::Ack(key, _) => vec![Op::Poll(*key), Op::Ack(*key, Vec::new())],
+            _ => Vec::new(),
+        }
     }
 }
 
@@ -295,6 +309,8 @@ impl fmt::Display for Op {
         match self {
             Op::Send(key, value) => write!(f, "send k{key} {value}"),
             Op::Poll(key) => write!(f, "poll k{key}"),
+            Op::Ack(key, offsets) if offsets[..] == [FIRST] => write!(f, "ack k{key} first"),
+            Op::Ack(key, offsets) if offsets[..] == [LAST] => write!(f, "ack k{key} last"),
             Op::Ack(key, offsets) => {
                 write!(f, "ack k{key}")?;
                 offsets.iter().try_for_each(|offset| write!(f, " {offset}"))
@@ -310,7 +326,11 @@ impl FromStr for Op {
         let mut words = text.split_whitespace();
         let name = words.next();
         let key = words.next().and_then(|word| word.strip_prefix('k')?.parse().ok());
-        let numbers: Option<Vec<u64>> = words.map(|word| word.parse().ok()).collect();
+        let numbers: Option<Vec<u64>> = match (name, &Vec::from_iter(words)[..]) {
+            (Some("ack"), ["first"]) => Some(vec![FIRST]),
+            (Some("ack"), ["last"]) => Some(vec![LAST]),
+            (_, words) => words.iter().map(|word| word.parse().ok()).collect(),
+        };
         match (name, key, numbers.as_deref()) {
             (Some("send"), Some(key), Some([value])) => Ok(Op::Send(key, *value)),
             (Some("poll"), Some(key), Some([])) => Ok(Op::Poll(key)),

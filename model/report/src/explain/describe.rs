@@ -148,6 +148,9 @@ fn describe_operator_step(step: &OperatorStep) -> FaultText {
         OperatorStep::Contact(_) => FaultText::OnNode("is the next action's contact".to_owned()),
         OperatorStep::Revive(_) => FaultText::OnNode("starts with its old data".to_owned()),
         OperatorStep::Form => FaultText::AcrossColumns("the cluster begins to form".to_owned()),
+        OperatorStep::SkipSetupWrite => {
+            FaultText::AcrossColumns("the setup has skipped its write".to_owned())
+        }
         _ => unreachable!(),
     }
 }

@@ -5,6 +5,7 @@ pub(crate) mod calibration;
 pub(crate) mod claimed_settle;
 pub(crate) mod evaluation;
 mod growth_trials;
+mod guide;
 pub(crate) mod sabotage;
 pub(crate) mod search_state;
 
@@ -16,7 +17,7 @@ use super::execute::time_limits::{
 use super::execute::{Engine, OnFailure, Purpose, has_failure};
 use super::settings::Settings;
 use super::shrink::{CaseSchedules, shrink_failure, shrink_hunt_failure};
-use super::subject::clock::{Deadline, Stopwatch, Work};
+use super::subject::clock::{Deadline, Stopwatch, Work, work_of_case};
 use super::subject::hunt_result::{Finding, HuntResult};
 use super::subject::{RunVerdict, Subject};
 use super::trials::cases::{case_in_slot, set_up_seed, settle_of_cases, shared_startup};
@@ -40,8 +41,7 @@ use schism_search::case::Case;
 use schism_search::counterexample::{Cost, Counterexample, Tally};
 use schism_search::failures::{DistinctFailure, FailureStatus, SearchStatistics};
 use schism_search::identity::{FaultKinds, Identity};
-use schism_search::scheduler::{BLOCK, Slot};
-use schism_search::small_cases::Plan;
+use schism_search::scheduler::Slot;
 use search_state::Search;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -66,6 +66,8 @@ pub(crate) struct CaseRun {
     /// Those that are marked as known, and the first of the others.
     pub failures: Vec<Identity>,
     pub stop: Option<Stop>,
+    /// See [`work_of_case`].
+    pub work: Duration,
 }
 
 /// A search that can go on after a failure.
@@ -193,7 +195,7 @@ pub(crate) fn begin_hunt(engine: &Engine, earlier: Vec<DistinctFailure>) -> Resu
     let first = engine.settings.shard.case_at(engine.settings.effort.limit(), 0).unwrap_or(0);
     let watch = match engine.subject.source {
         Some(_) => None,
-        None => make_trials(engine, set_up_seed(&engine.subject, seed, first / BLOCK * BLOCK))?,
+        None => make_trials(engine, set_up_seed(&engine.subject, seed, first))?,
     };
     if engine.capabilities().starts_programs {
         timed.settings.spend(clock.elapsed());
@@ -210,7 +212,11 @@ pub(crate) fn begin_hunt(engine: &Engine, earlier: Vec<DistinctFailure>) -> Resu
         .store(own_limit.unwrap_or(0), std::sync::atomic::Ordering::Relaxed);
     let limits = own_limit.map(|cases| format_count(cases, "case")).into_iter();
     let limits = limits.chain(effort.time.map(|time| format!("{} s", time.as_secs())));
-    let text = format!("at most {}", limits.collect::<Vec<String>>().join(" and "));
+    let budget =
+        search.has_default_budget.then(|| "a CPU minute, or longer if cases are costly".to_owned());
+    let limits: Vec<String> = limits.collect();
+    let limits = (!limits.is_empty()).then(|| format!("at most {}", limits.join(" and ")));
+    let text = Vec::from_iter(budget.into_iter().chain(limits)).join("; ");
     engine.subject.print_phase(&engine.settings, "search", &text);
     Ok(Hunt {
         search,
@@ -283,7 +289,7 @@ pub(crate) fn continue_hunt(
     let first = match state.nondeterminism.take_if(|(position, _)| *position <= failing) {
         Some((position, schedule)) => Some((
             position,
-            search.slots.at(position).unwrap_or(Slot::Trial),
+            search.slot_at(&state, position).unwrap_or(Slot::Trial),
             schedule,
             Stop::Nondeterminism,
         )),
@@ -305,7 +311,7 @@ pub(crate) fn continue_hunt(
     let (slot, schedule) = shorter.flatten().unwrap_or((slot, schedule));
     let case_schedule = |number: u64| match slot {
         // Later cases could show one of the other bugs.
-        _ if !namesakes.is_empty() => schedule.clone(),
+        _ if !namesakes.is_empty() || search.slots.is_guided => schedule.clone(),
         Slot::New { number: first, .. } | Slot::Small { number: first, .. } if number > first => {
             let next = search.slots.mix.slot(0, number);
             case_in_slot(&search.engine, search.seed_of(slot), next).schedule
@@ -401,11 +407,11 @@ impl CaseRunner {
 
     fn run(&self, worker: &mut WorkerResults, position: u64) {
         let search = &self.search;
-        let slot = search.slots.at(position).expect("the scheduler hands out only these positions");
         let running = || self.running.lock().unwrap_or_else(PoisonError::into_inner);
-        let case = Arc::new(search.case_at(position, slot));
+        let (slot, case) = search.case_at(position);
+        let case = Arc::new(case);
         self.cases().insert(position, Arc::clone(&case));
-        let reveals_points = case.plan.as_ref().is_some_and(Plan::is_single);
+        let reveals_points = search.lists_points_of(&case);
         let engine = if reveals_points { &self.listing_engine } else { &search.engine };
         let left = || self.deadline.filter(|_| position > 0).map(Deadline::left);
         let is_slow = engine.policy().is_external;
@@ -635,7 +641,8 @@ fn run_and_count(
     worker.cut_short +=
         u64::from(!failures.is_empty() && !matches!(trace.end, End::Settled { .. }));
     let stop = count_case(engine, (schedule, &trace, verdict), (number, has_failed), worker);
-    Some(CaseRun { shorter, trace, failures, stop })
+    let work = work_of_case(&trace, work);
+    Some(CaseRun { shorter, trace, failures, stop, work })
 }
 
 /// The failures of a run that are marked as known, and the first of its others.

@@ -24,7 +24,8 @@ use schism_search::generate::episodes::{Limits, Scales};
 use schism_search::generate::{CaseStyle, Routing};
 use schism_search::places::find_hub;
 use schism_search::set_ups::SetUps;
-use small_cases::make_base_runs;
+use schism_search::small_cases::Enumeration;
+use small_cases::{make_base_runs, small_cases};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
@@ -98,7 +99,7 @@ pub(crate) fn make_trials(engine: &Engine, first_set_up: Seed) -> Result<Option<
     let chosen = |range: &RangeInclusive<u32>, usual: &Option<_>| {
         Some(range.clone()).filter(|it| usual.as_ref() != Some(it))
     };
-    let scales = Scales {
+    let mut scales = Scales {
         start: Time::ZERO + engine.settings.warm_up,
         value_size_max,
         open_requests_max: traits.open_requests_max,
@@ -112,6 +113,7 @@ pub(crate) fn make_trials(engine: &Engine, first_set_up: Seed) -> Result<Option<
             Scales::new(source, shape, measured_timeouts(engine))
         })
     };
+    scales.background = small_cases(engine).map_or(scales.background, Enumeration::background_time);
     let set_ups =
         SetUps::new(shape.nodes_min.unwrap_or(shape.nodes)..=shape.nodes, traits.settings);
     Ok(Some(Watch { watcher, scales, set_ups, code, sightings, hub }))

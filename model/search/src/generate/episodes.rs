@@ -5,6 +5,7 @@
 //! A walk can start in the middle of an earlier case; see [`mutate`](crate::mutate). Steps have absolute times, so
 //! that one which waits in vain holds up no other.
 
+use super::endings::{Ending, Move};
 use super::faults::random_node;
 use super::focus::route_requests;
 use super::groups::{Aim, aim_at_groups};
@@ -24,8 +25,8 @@ use std::time::Duration;
 
 mod actions;
 mod administration;
+mod availability_checks;
 mod elections;
-mod endings;
 mod handover;
 mod inputs;
 mod limits;
@@ -44,7 +45,7 @@ mod succession;
 mod tests;
 mod traffic;
 
-pub use endings::Ending;
+pub use availability_checks::AvailabilityChecks;
 pub use limits::{Limits, Sizes};
 use outages::{Outage, draw_kinds, weight_of};
 pub(crate) use outages::{end_of, set_duration};
@@ -372,17 +373,33 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         self.witness(self.now, self.centre);
     }
 
+    /// Ends all outages, and adds an ending for the centre.
+    pub(crate) fn add_ending(&mut self, ending: Ending) {
+        self.note(ending.name());
+        self.end_all();
+        let pace = self.scales.pace();
+        for step in ending.moves(self.shape, self.centre, pace) {
+            match step {
+                Move::Wait(time) => self.now = self.now + time,
+                Move::Fault(fault) => self.add_fault(self.now, fault),
+                Move::Write(node) => {
+                    let (write, _) = self.draw_put(self.rare_key());
+                    let step = self.request(When::At(self.now), node, write);
+                    self.chains.push((self.now, vec![step]));
+                }
+            }
+        }
+        self.has_recovered = false;
+    }
+
     /// Begins one outage in a healthy cluster, or several that build on each other.
     fn begin_episode(&mut self) {
-        let episodes: [Episode<Self>; 17] = [
+        let episodes: [Episode<Self>; 14] = [
             ("outage", 9, true, Self::begin_any),
             ("handover", 3, self.can_hand_over(), Self::hand_over),
             ("relay", 5, self.can_relay() && !self.can_raise_rivals(), Self::relay),
-            ("rewiring", 3, self.can_rewire(), Self::rewire),
             ("stall", self.stall_weight(), self.can_stall(), Self::stall),
             ("deposed leaders", 2, self.can_depose(), Self::depose),
-            ("quick restarts", 2, self.can_bounce(), Self::bounce),
-            ("torn large value", 2, self.can_tear_large_value(), Self::tear_large_value),
             ("lost data", 12, self.can_lose_data(), Self::lose_data),
             ("torn catch-up", 4, self.can_tear_catch_up(), Self::tear_catch_up),
             ("action", 8, self.can_act(), Self::act_and_reverse),
@@ -478,6 +495,11 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         } else {
             self.let_time_pass(length);
         }
+    }
+
+    /// Lets the time for a few messages pass, without any request.
+    pub(crate) fn pause_briefly(&mut self) {
+        self.now = self.now + self.scales.pace().soon;
     }
 
     /// A time between the start of this walk and now.

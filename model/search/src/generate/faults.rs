@@ -4,7 +4,7 @@ use super::{Shape, random_client};
 use schism_core::dependency::is_dependency_fault;
 use schism_core::fault::{
     ClockFault, CrashPoint, DamageKind, DiskCall, DiskFault, Disturbance, EffectKind, Fault,
-    FaultKind, HostFault, LINK_RESETS, LinkFault, Overflow, Target, action_of_word,
+    FaultKind, HostFault, KeptPages, LINK_RESETS, LinkFault, Overflow, Target, action_of_word,
 };
 use schism_history::id::NodeId;
 use schism_history::seed::{Draws, Ratio};
@@ -495,6 +495,20 @@ fn random_target(shape: &Shape, draws: &mut Draws, of: u64) -> Target {
         return Target::Role(role.to_owned());
     }
     Target::Node(random_node(shape.nodes, draws))
+}
+
+/// A header is mostly the first page of its file, so the first page often differs from all others.
+pub(super) fn random_pages(draws: &mut Draws) -> Option<KeptPages> {
+    match draws.weighted(&[3, 2, 1, 1, 3]) {
+        0 => KeptPages::new(0b1, KeptPages::EVERY_MAX),
+        1 => KeptPages::new(0b01, 2),
+        2 => KeptPages::new(0b10, 2),
+        3 => KeptPages::new(!0b1, 8),
+        _ => {
+            let every = draws.between(2, 8) as u8;
+            KeptPages::new(draws.between(1, (1 << every) - 2), every)
+        }
+    }
 }
 
 /// Picks one of `nodes` nodes.

@@ -36,7 +36,7 @@ pub const fn outage(kind: FaultKind, node: Target) -> Fault {
 }
 
 /// The step that ends an [`outage`].
-pub(super) fn end_of_outage(kind: FaultKind, node: Target) -> Fault {
+pub(crate) fn end_of_outage(kind: FaultKind, node: Target) -> Fault {
     match kind {
         FaultKind::Partitions => Fault::Heal,
         FaultKind::Pauses => Fault::Resume { node },

@@ -250,6 +250,9 @@ fn weaken_node_fault(fault: Fault, variant: usize) -> Option<Fault> {
             let what = match what {
                 DiskFault::Wiped => DiskFault::Reverted,
                 DiskFault::Misdirects => DiskFault::Tears,
+                DiskFault::FailsLater { nth, call, kept_percent } => {
+                    DiskFault::failure(nth.saturating_sub(1), call, kept_percent)
+                }
                 DiskFault::Full { kept_percent, .. } => {
                     DiskFault::Fails { call: DiskCall::Write, kept_percent }
                 }
@@ -278,6 +281,9 @@ fn weaken_node_fault(fault: Fault, variant: usize) -> Option<Fault> {
         // Data that is partly kept is one more thing to explain.
         (2, Fault::Disk { node, what }) => {
             let what = match what {
+                DiskFault::FailsLater { nth, call, kept_percent: 1.. } => {
+                    DiskFault::FailsLater { nth, call, kept_percent: 0 }
+                }
                 DiskFault::Fails { call, kept_percent: 1.. } => {
                     DiskFault::Fails { call, kept_percent: 0 }
                 }
@@ -322,6 +328,8 @@ fn reduce_number(fault: &mut Fault, variant: usize) -> bool {
         Fault::Slow { by, .. } | Fault::WakeLate { by, .. } if variant == 0 => {
             return shorten(by, 1);
         }
+        Fault::AtFile { point, .. } if variant == 0 && point.nth > 1 => point.nth = 1,
+        Fault::AtFile { point, .. } if variant == 1 && point.nth > 2 => point.nth -= 1,
         Fault::Intercept(what) if variant == 0 && what.nth > 1 => what.nth = 1,
         Fault::Intercept(what) if variant == 1 && what.nth > 2 => what.nth -= 1,
         Fault::Disk { what, .. } | Fault::FileDamage { what, .. } => {

@@ -56,6 +56,7 @@ fn plain_outage(fault: &Fault) -> Option<Fault> {
                 (ReplyLoss::Cut(_), Caller::Node(to)) => {
                     Some(Fault::Cut { from: server?, to, both: true })
                 }
+                (ReplyLoss::Pause(_), _) => Some(Fault::Pause { node: server? }),
                 _ => None,
             }
         }

@@ -1,18 +1,19 @@
 //! Makes the *base runs*: short runs without faults, whose effects are the injection points of the small cases.
 //!
 //! Most base runs begin with the same write, so that there is data to lose. One of them then stays idle, and each of
-//! the others has one kind of request, test command or action at one class of nodes. A last one has many
-//! writes, to show the *upkeep* of files, such as checkpoints.
+//! the others has one kind of request, test command or action at one class of nodes. Others have many
+//! writes, to show the *upkeep* of files, such as checkpoints, with each value of each setting. One has the first write
+//! of the cluster's life.
 
 use super::cluster::{Cluster, node_of};
 use super::injections::{Injection, actions_at};
 use super::lengths::Lengths;
-use super::workload::{Sampler, Work, Workload};
+use super::workload::{Sampler, Work, Workload, kind_of};
 use super::{ObservedRun, Survey};
 use crate::generate::whole_system::step_at_start;
 use crate::generate::{CaseStyle, Routing};
 use schism_core::fault::{Fault, Hazard, OperatorStep, TO_THE_END, Target, TestKind};
-use schism_core::schedule::{Action, Anchor, Step, When};
+use schism_core::schedule::{Action, Anchor, Schedule, Step, When};
 use schism_history::id::{ClientId, NodeId};
 use schism_history::time::Time;
 use schism_recording::injection_point::{InjectionPoint, PointEffect};
@@ -24,21 +25,34 @@ use std::time::Duration;
 const TOURED_MAX: u32 = 5;
 /// Number of operations among which the one that involves the most nodes is chosen, if operations have several keys.
 const CANDIDATES: usize = 3;
-/// A request may have the same kind of effect at one node several times, for example once in each phase. This many count.
-const OCCURRENCES_MAX: u32 = 3;
-/// Further kinds of point are left out.
+/// A request may have the same kind of effect at one node several times, for example once in each phase. This many count,
+/// and the last one.
+const OCCURRENCES_MAX: u32 = 5;
+/// This number of commits of periodic work are points of their own.
+const PERIODIC_COMMITS: u32 = 3;
+/// Further points get no cases, but their faults count among those that a search has not covered.
 const POINTS_MAX: usize = 1_000;
 /// Number of writes of the longest base run, and of the requests that its cases need after those.
 const MANY_WRITES: u32 = 44;
 pub(super) const LATER_REQUESTS: u32 = 6;
 /// The second checkpoint may replace the first, so it is another point.
 const UPKEEP_OCCURRENCES: u32 = 2;
-const UPKEEP_POINTS_MAX: usize = 32;
+/// Number of runs of a driver in the longest base run of a system without a client.
+const MANY_RUNS: usize = 12;
+/// A driver gets further base runs until twice as many as have shown something new have not, but at most this many, and
+/// only while they have fewer events together.
+const DRAWS_MAX: u64 = 48;
+const DRAW_EVENTS_MAX: u64 = 30_000;
+/// No random case writes this number of values.
+const UNUSED_VALUES_FROM: u64 = 60_000;
 /// The least time in which a cluster of nodes without roles is taken to start.
 const START_TIME: Duration = Duration::from_millis(300);
 
 /// The steps with which some small cases begin.
+#[derive(Clone)]
 pub(super) struct Base<Op> {
+    /// `None` for the usual header.
+    pub header: Option<Schedule<Op>>,
     pub steps: Vec<Step<Op>>,
     pub workload: Workload<Op>,
     /// The node that gets its last request.
@@ -46,11 +60,15 @@ pub(super) struct Base<Op> {
 }
 
 impl<Op> Base<Op> {
-    /// Whether a fault can follow these steps. Some must wait until the cluster has formed.
-    pub(super) fn allows(&self, injection: &Injection) -> bool {
+    pub(super) fn begins_unformed(&self) -> bool {
         let is_form =
             |it: &Step<Op>| matches!(it.action, Action::Fault(Fault::Operator(OperatorStep::Form)));
-        !self.steps.iter().any(is_form) || !injection.faults.iter().any(Fault::needs_formed_cluster)
+        self.steps.iter().any(is_form)
+    }
+
+    /// Whether a fault can follow these steps. Some must wait until the cluster has formed.
+    pub(super) fn allows(&self, injection: &Injection) -> bool {
+        !self.begins_unformed() || !injection.faults.iter().any(Fault::needs_formed_cluster)
     }
 }
 
@@ -65,8 +83,6 @@ pub(super) struct Point {
     pub is_midway: bool,
     /// Whether the previous effect of its node was on the disk.
     pub follows_disk: bool,
-    /// Whether it is the first write, or the first sync, of its node at this instant.
-    pub is_next_call: bool,
     /// The time of the last step before it.
     pub began: Time,
     /// For a point of the upkeep, the base in which the writes go on after it.
@@ -74,6 +90,18 @@ pub(super) struct Point {
 }
 
 impl Point {
+    fn new(base: usize, seen: &InjectionPoint, began: Time) -> Point {
+        Point {
+            base,
+            seen: seen.clone(),
+            is_repeated: false,
+            is_midway: false,
+            follows_disk: false,
+            began,
+            longer_base: None,
+        }
+    }
+
     /// Whether it is the reply to a request that has changed a file. That is the most harmful one to lose.
     pub(super) const fn is_commit(&self) -> bool {
         self.follows_disk && matches!(self.seen.effect, PointEffect::Reply { .. })
@@ -91,38 +119,29 @@ pub(super) struct BaseRuns<Op> {
     pub acknowledged: Vec<usize>,
     /// See [`Cluster::kind_of`].
     pub kinds: BTreeSet<u64>,
+    /// See [`Cluster::kind_in_any_run`].
+    pub kinds_in_any_run: BTreeSet<u64>,
+    /// The points that get no cases.
+    pub left_out: Vec<Point>,
+    /// The requests that can follow the steps of a random case.
+    pub late_workload: Workload<Op>,
 }
 
-/// The points of a run from a moment on, each with the digest of its kind.
+/// The points of a run from a moment on, each with the digest of its kind. Timers without an effect are left out.
 pub(super) fn points_of<Op>(
     cluster: &Cluster<Op>,
     base: usize,
     (points, began): (&[InjectionPoint], Time),
     mut is_wanted: impl FnMut(u64, &InjectionPoint) -> bool,
 ) -> Vec<(u64, Point)> {
-    let mut last: BTreeMap<NodeId, &InjectionPoint> = BTreeMap::new();
-    let (mut calls, mut found) = (BTreeSet::new(), Vec::new());
-    for seen in points.iter().filter(|it| it.at >= began) {
+    let (mut last, mut found) = (BTreeMap::<NodeId, &InjectionPoint>::new(), Vec::new());
+    for seen in points.iter().filter(|it| it.at >= began && !it.is_silent()) {
         let follows_disk = last
             .insert(seen.node, seen)
             .is_some_and(|it| matches!(it.effect, PointEffect::Disk { .. }));
-        let is_next_call = matches!(seen.effect, PointEffect::Disk { call, .. } if calls.insert((seen.node, seen.at, call)));
         let kind = cluster.kind_of(seen);
         if is_wanted(kind, seen) {
-            let seen = seen.clone();
-            found.push((
-                kind,
-                Point {
-                    base,
-                    seen,
-                    is_repeated: false,
-                    is_midway: false,
-                    follows_disk,
-                    is_next_call,
-                    began,
-                    longer_base: None,
-                },
-            ));
+            found.push((kind, Point { follows_disk, ..Point::new(base, seen, began) }));
         }
     }
     found
@@ -178,12 +197,20 @@ pub(super) fn make_base_runs<Op: Clone + PartialEq + Display>(
         false => sampler.usual(1).map(Work::Request),
     };
     let start = survey.scales.start;
+    let late_workload = match &first {
+        Some(Work::Request(op)) => sampler.workload(op, UNUSED_VALUES_FROM),
+        Some(Work::Command(command)) => Workload::of_command(parts, command),
+        None => Workload::NONE,
+    };
     let runs = BaseRuns {
         bases: Vec::new(),
         points: Vec::new(),
         at_rest: When::At(start),
         acknowledged: Vec::new(),
         kinds: BTreeSet::new(),
+        kinds_in_any_run: BTreeSet::new(),
+        left_out: Vec::new(),
+        late_workload,
     };
     let (is_first_acknowledged, background, known) = Default::default();
     let mut surveyor = Surveyor {
@@ -205,15 +232,32 @@ pub(super) fn make_base_runs<Op: Clone + PartialEq + Display>(
     surveyor.perform_each_action();
     surveyor.runs.points.extend(idle_points);
     surveyor.add_start(start_run);
-    surveyor.send_many_writes();
-    surveyor.runs.points.truncate(POINTS_MAX);
-    surveyor.runs
+    surveyor.send_many_writes(None);
+    surveyor.send_first_write();
+    let usual = surveyor.runs.points.len();
+    survey.settings.iter().for_each(|settings| surveyor.send_many_writes(Some(settings)));
+    let mut runs = surveyor.runs;
+    // The user has listed the unusual values to reach this work.
+    runs.points.rotate_left(usual);
+    runs.kinds_in_any_run =
+        runs.points.iter().map(|it| cluster.kind_in_any_run(&it.seen)).collect();
+    runs.left_out = runs.points.split_off(runs.points.len().min(POINTS_MAX));
+    runs
 }
 
 impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
     /// Runs steps, and goes on for some time after the last one.
     fn observe(&self, steps: &[Step<Op>], linger: Duration) -> Option<ObservedRun> {
-        let mut schedule = self.cluster.schedule(steps.to_vec());
+        self.observe_with(None, steps, linger)
+    }
+
+    fn observe_with(
+        &self,
+        header: Option<&Schedule<Op>>,
+        steps: &[Step<Op>],
+        linger: Duration,
+    ) -> Option<ObservedRun> {
+        let mut schedule = self.cluster.schedule(header, steps.to_vec());
         (schedule.timing.linger, schedule.timing.settle) = (linger, Duration::from_millis(1));
         self.survey.run.map(|run| run(&schedule))
     }
@@ -297,15 +341,27 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
             Some(Work::Command(command)) => Workload::of_command(&self.survey.parts, command),
             None => Workload::NONE,
         };
-        self.runs.bases.push(Base { steps, workload, server: self.cluster.main_server() });
+        let longer = gap.map(Lengths::long_idle_time);
+        let longer = longer.filter(|time| self.cluster.has_kernel && *time > self.idle_time());
+        let run = longer.and_then(|time| self.observe(&steps, time)).or(run);
+        let server = self.cluster.main_server();
+        self.runs.bases.push(Base { header: None, steps, workload, server });
         let Some(run) = run else { return Vec::new() };
         let at_rest = run.last_answer.max(self.start) + self.cluster.lengths.rest;
         let mut counts = BTreeMap::new();
         let mut points = points_of(self.cluster, 0, (&run.points, at_rest), |_, _| true);
         // Periodic work repeats, but each of its commits leaves another state.
         points.retain(|(kind, it)| {
-            count(&mut counts, *kind) <= if it.is_commit() { OCCURRENCES_MAX } else { 1 }
+            count(&mut counts, *kind) <= if it.is_commit() { PERIODIC_COMMITS } else { 1 }
         });
+        let on_disk =
+            points.iter().filter(|(_, it)| matches!(it.seen.effect, PointEffect::Disk { .. }));
+        if let Some((_, last)) = on_disk.max_by_key(|(_, it)| it.seen.at) {
+            self.cluster.lengths.await_work(last.seen.at.since(run.last_answer));
+        }
+        let timers = run.points.iter().filter(|it| it.is_silent() && it.at >= at_rest);
+        let timers = timers.map(|it| (self.cluster.kind_of(it), Point::new(0, it, at_rest)));
+        points.extend(timers.filter(|(kind, _)| count(&mut counts, *kind) == 1));
         self.background = counts.into_keys().collect();
         self.runs.kinds.clone_from(&self.background);
         if self.survey.parts.lacks_client {
@@ -321,7 +377,7 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
         let (mut steps, when) = self
             .prelude(self.first.as_ref().filter(|it| !is_alone || matches!(it, Work::Request(_))));
         steps.push(Step { when, action });
-        Base { steps, workload, server: server.clone() }
+        Base { header: None, steps, workload, server: server.clone() }
     }
 
     fn send_each_request(&mut self) {
@@ -370,17 +426,28 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
         let parts = &self.survey.parts;
         let drivers = parts.commands(TestKind::is_driver);
         for command in drivers.iter().chain(&parts.commands(|kind| kind == TestKind::Anytime)) {
-            let action = Action::Fault(Fault::Run { command: command.clone(), seed: None });
-            let base = self.base_with(
-                action,
-                Workload::of_command(parts, command),
-                &self.cluster.main_server(),
-            );
-            let run = self.observe(&base.steps, self.idle_time() / 2);
-            if drivers.contains(command) {
-                self.runs.acknowledged.push(self.runs.bases.len());
+            let is_driver = drivers.contains(command);
+            self.runs.acknowledged.extend(is_driver.then_some(self.runs.bases.len()));
+            // A driver may draw one of several kinds of request.
+            let (mut new, mut idle, mut events) = (0, 0, 0);
+            for draw in 0..if is_driver && self.survey.run.is_some() { DRAWS_MAX } else { 1 } {
+                let seed = Some(draw).filter(|draw| *draw > 0);
+                let action = Action::Fault(Fault::Run { command: command.clone(), seed });
+                let workload = Workload::of_command(parts, command);
+                let base = self.base_with(action, workload, &self.cluster.main_server());
+                let run = self.observe(&base.steps, self.idle_time() / 2);
+                events += run.as_ref().map_or(0, |run| run.events);
+                let known = self.runs.kinds.len();
+                self.add(base, command, run);
+                (new, idle) = if draw == 0 || self.runs.kinds.len() > known {
+                    (new + 1, 0)
+                } else {
+                    (new, idle + 1)
+                };
+                if idle >= 2 * new || events > DRAW_EVENTS_MAX {
+                    break;
+                }
             }
-            self.add(base, command, run);
         }
     }
 
@@ -404,10 +471,12 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
         }
     }
 
-    /// The steps of the longest base, if the system has files that it may have to keep up.
+    /// The steps of the longest base.
     fn many_writes(&self) -> Option<Base<Op>> {
-        let is_on_disk = |it: &Point| matches!(it.seen.effect, PointEffect::Disk { .. });
-        let Some(Work::Request(first)) = &self.first else { return None };
+        let first = match self.first.as_ref()? {
+            Work::Request(first) => first,
+            Work::Command(_) => return Some(self.many_runs()),
+        };
         let room = self.cluster.shape.operations.end().saturating_sub(LATER_REQUESTS);
         let count = if self.survey.may_add_requests { MANY_WRITES } else { room };
         let (count, server) = (u64::from(count.min(MANY_WRITES)), self.cluster.main_server());
@@ -419,21 +488,40 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
             let when = When::On(Anchor::Answered(steps.len() - 1), Duration::ZERO);
             steps.push(step_of(when, &Work::Request(op), (client, server.clone())));
         }
-        (self.is_first_acknowledged && self.runs.points.iter().any(is_on_disk)).then(|| Base {
-            steps,
-            workload: self.sampler.workload(first, count),
-            server,
-        })
+        let workload = self.sampler.workload(first, count);
+        self.is_first_acknowledged.then_some(Base { header: None, steps, workload, server })
     }
 
-    /// Adds the effects on the disk that only many writes cause. The base of each ends with the write before it.
-    fn send_many_writes(&mut self) {
-        let Some(long) = self.many_writes() else { return };
-        let Some(run) = self.observe(&long.steps, self.cluster.lengths.rest) else { return };
+    /// The longest base of a system without a client.
+    fn many_runs(&self) -> Base<Op> {
+        let Base { mut steps, workload, server, .. } = self.runs.bases[0].clone();
+        for work in workload.unrelated.iter().cycle().take(MANY_RUNS) {
+            let when = When::On(Anchor::Answered(steps.len() - 1), Duration::ZERO);
+            steps.push(step_of(when, work, (0, server.clone())));
+        }
+        Base { header: None, steps, workload, server }
+    }
+
+    /// Adds the effects that only many writes cause, or only these settings. The base of each ends with the write before it.
+    fn send_many_writes(&mut self, settings: Option<&Vec<(String, String)>>) {
+        let is_on_disk = |it: &InjectionPoint| matches!(it.effect, PointEffect::Disk { .. });
+        let has_files = self.runs.points.iter().any(|it| is_on_disk(&it.seen));
+        let Some(mut long) = self.many_writes().filter(|_| has_files || settings.is_some()) else {
+            return;
+        };
+        if let Some(settings) = settings {
+            long.header.insert(self.cluster.header.clone()).set_settings(settings.clone());
+        }
+        let lengths = &self.cluster.lengths;
+        let linger = if settings.is_some() { self.idle_time() } else { lengths.rest };
+        let Some(run) = self.observe_with(long.header.as_ref(), &long.steps, linger) else {
+            return;
+        };
         let times: Vec<Time> = run.steps.iter().map_while(|it| Some(it.ran_at?.time)).collect();
         let (mut counts, mut known) = (BTreeMap::new(), BTreeSet::new());
         let is_wanted = |kind, seen: &InjectionPoint| {
-            matches!(seen.effect, PointEffect::Disk { .. })
+            // The kinds of the messages of Rust nodes depend on all that led to them.
+            (is_on_disk(seen) || self.cluster.has_kernel)
                 && !self.runs.kinds.contains(&kind)
                 && !times.contains(&seen.at)
         };
@@ -446,18 +534,50 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
         let mut bases = BTreeMap::new();
         let mut base_of_length = |length: usize| {
             *bases.entry(length).or_insert_with(|| {
-                let (workload, server) = (long.workload.clone(), long.server.clone());
-                let steps = long.steps[..length].to_vec();
-                self.runs.bases.push(Base { steps, workload, server });
+                self.runs.bases.push(Base { steps: long.steps[..length].to_vec(), ..long.clone() });
                 self.runs.bases.len() - 1
             })
         };
-        for (kind, point) in points.into_iter().take(UPKEEP_POINTS_MAX) {
-            let base = base_of_length(times.partition_point(|it| *it < point.seen.at));
-            let longer_base = Some(base_of_length(long.steps.len()));
+        let whole = base_of_length(long.steps.len());
+        self.runs.acknowledged.extend(Some(whole).filter(|_| !points.is_empty()));
+        for (kind, point) in points {
+            let length = times.partition_point(|it| *it < point.seen.at);
+            let began = length.checked_sub(1).map_or(point.began, |last| times[last]);
+            let longer_base = is_on_disk(&point.seen).then_some(whole);
             self.runs.kinds.insert(kind);
-            self.runs.points.push(Point { base, longer_base, ..point });
+            self.runs.points.push(Point {
+                base: base_of_length(length),
+                began,
+                longer_base,
+                ..point
+            });
         }
+    }
+
+    /// Adds the first write of a cluster's life, which the setup of a target file would otherwise make.
+    fn send_first_write(&mut self) {
+        let Some(Work::Request(first)) =
+            self.first.as_ref().filter(|_| self.survey.has_setup_write)
+        else {
+            return;
+        };
+        let (name, mut base) = (kind_of(first), self.runs.bases[0].clone());
+        let action = Action::Fault(Fault::Operator(OperatorStep::SkipSetupWrite));
+        base.steps.insert(0, Step { when: When::At(Time::ZERO), action });
+        let run = self.observe(&base.steps, self.cluster.lengths.recovery);
+        let Some(run) = run.filter(|it| !it.acknowledged.is_empty()) else { return };
+        // An empty log is a special case in most protocols, although its messages look like later ones.
+        let between_nodes = run.points.iter().filter(|it| {
+            matches!(
+                it.effect,
+                PointEffect::Message { .. } | PointEffect::Reply { caller: Some(_), .. }
+            )
+        });
+        let kinds: BTreeSet<u64> = between_nodes.map(|it| self.cluster.kind_of(it)).collect();
+        self.known.retain(|(_, kind, occurrence, _)| *occurrence > 1 || !kinds.contains(kind));
+        let earlier = self.runs.points.len();
+        self.add(base, &name, Some(run));
+        self.runs.points[earlier..].iter_mut().for_each(|point| point.is_repeated = true);
     }
 
     /// Adds a base, and the points that its last step has shown and no earlier base of this kind.
@@ -468,24 +588,37 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
         else {
             return;
         };
+        // The kind of a program's message says too little to tell it from a heartbeat.
+        let (has_kernel, mut later) = (self.cluster.has_kernel, BTreeSet::new());
         let is_caused = |kind, seen: &InjectionPoint| {
-            let is_awaited =
-                seen.at <= run.last_answer && !matches!(seen.effect, PointEffect::Message { .. });
-            is_awaited || !self.background.contains(&kind)
+            let is_message = matches!(seen.effect, PointEffect::Message { .. });
+            let is_awaited = seen.at <= run.last_answer && (has_kernel || !is_message);
+            is_awaited
+                || !self.background.contains(&kind)
+                || has_kernel && is_message && later.insert(kind)
         };
-        let (mut counts, mut broadcasts) = (BTreeMap::new(), BTreeMap::new());
         let since = began + Duration::from_micros(1);
-        for (kind, point) in points_of(self.cluster, index, (&run.points, since), is_caused) {
+        let points = points_of(self.cluster, index, (&run.points, since), is_caused);
+        let key = |kind: u64, it: &Point| (kind, it.seen.node, it.seen.effect.peer());
+        let (mut totals, mut counts, mut broadcasts) =
+            (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        points.iter().for_each(|(kind, point)| _ = count(&mut totals, key(*kind, point)));
+        for (kind, point) in points {
             let InjectionPoint { node, at, effect, .. } = &point.seen;
-            let occurrence = count(&mut counts, (kind, *node, effect.peer()));
+            let occurrence = count(&mut counts, key(kind, &point));
+            let is_last = totals.get(&key(kind, &point)) == Some(&occurrence);
             // A crash between two messages of a broadcast leaves their receivers in different states.
             let is_message = matches!(effect, PointEffect::Message { .. });
             let is_midway = is_message && count(&mut broadcasts, (kind, *node, *at)) > 1;
-            if occurrence <= OCCURRENCES_MAX
-                && self.known.insert((name.to_owned(), kind, occurrence, is_midway))
-            {
+            let identity = match effect {
+                // No request has been sent on it, so all are alike.
+                PointEffect::Connection { .. } => (String::new(), kind, 1, false),
+                _ => (name.to_owned(), kind, occurrence.min(OCCURRENCES_MAX + 1), is_midway),
+            };
+            if (occurrence <= OCCURRENCES_MAX || is_last) && self.known.insert(identity) {
                 self.runs.kinds.insert(kind);
-                self.runs.points.push(Point { is_repeated: occurrence > 1, is_midway, ..point });
+                let is_repeated = occurrence > 1 || is_message && self.background.contains(&kind);
+                self.runs.points.push(Point { is_repeated, is_midway, ..point });
             }
         }
     }
@@ -498,13 +631,9 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
             let action = Action::Fault(Fault::Operator(OperatorStep::Form));
             let steps = vec![Step { when: When::At(Time::ZERO), action }];
             let run = self.observe(&steps, self.idle_time());
-            (Base { steps, workload: Workload::NONE, server }, run, Time(u64::MAX))
+            (Base { header: None, steps, workload: Workload::NONE, server }, run, Time(u64::MAX))
         } else {
-            (
-                Base { steps: Vec::new(), workload: self.runs.bases[0].workload.clone(), server },
-                run,
-                self.start,
-            )
+            (Base { steps: Vec::new(), server, ..self.runs.bases[0].clone() }, run, self.start)
         };
         let Some(run) = run else { return };
         // The nodes start before the first step can happen.

@@ -31,6 +31,7 @@ pub(super) struct Cluster<Op> {
     pub availability: Option<Availability>,
     pub can_apply: fn(&Fault) -> bool,
     pub is_read: fn(&Op) -> bool,
+    pub read_back: fn(&Op) -> Option<Op>,
     /// One node of each class, beginning with the most important one.
     pub representatives: Vec<Target>,
     /// The nodes that have acknowledged a write.
@@ -104,7 +105,7 @@ impl<Op> Cluster<Op> {
     /// Whether the fault model allows a step, and the runner can apply it.
     pub(super) fn allows(&self, fault: &Fault) -> bool {
         let Some(kind) = fault.kind() else { return (self.can_apply)(fault) };
-        let (claim, targets) = (&self.shape.claim, fault.targets());
+        let (claim, targets) = (&self.shape.claim, fault.affected_targets());
         let has_role = |role: &str| {
             let is_called =
                 |it: &Target| node_of(it).is_some_and(|id| claim.nodes_called(role).contains(&id));
@@ -117,13 +118,18 @@ impl<Op> Cluster<Op> {
             && (self.can_apply)(fault)
     }
 
-    /// Makes a schedule of steps. Its first steps do not depend on the later ones.
-    pub(super) fn schedule(&self, mut steps: Vec<Step<Op>>) -> Schedule<Op>
+    /// Makes a schedule of steps, with the usual header unless there is another. Its first steps do not depend on the
+    /// later ones.
+    pub(super) fn schedule(
+        &self,
+        header: Option<&Schedule<Op>>,
+        mut steps: Vec<Step<Op>>,
+    ) -> Schedule<Op>
     where
         Op: Clone,
     {
         route_requests(&mut steps, (self.focus, self.is_read), self.shape.nodes);
-        let mut schedule = Schedule { steps, ..self.header.without_steps() };
+        let mut schedule = Schedule { steps, ..header.unwrap_or(&self.header).without_steps() };
         ask_application(&self.shape, &mut schedule);
         if self.has_sticky_clients {
             pin_clients(&self.shape, &mut schedule);
@@ -135,7 +141,7 @@ impl<Op> Cluster<Op> {
     /// same role. If they report none, they must also have done the same kinds of thing.
     pub(super) fn classify(&mut self, points: &[InjectionPoint], toured: &[NodeId]) {
         let mut summaries = vec![NodeSummary::default(); self.shape.nodes as usize];
-        for point in points {
+        for point in points.iter().filter(|it| !it.is_silent()) {
             let summary = &mut summaries[point.node.index()];
             summary.role = point.role;
             summary.peers.extend(point.effect.peer());
@@ -190,6 +196,14 @@ impl<Op> Cluster<Op> {
         let class = |node: NodeId| self.classes.get(node.index());
         let own = class(point.node).map(|(_, digest)| digest);
         Seed(point.kind).fork_by_hash((own, point.role, point.effect.peer().map(class))).0
+    }
+
+    /// Like [`Cluster::kind_of`], but also the same in runs in which other nodes lead.
+    pub(super) fn kind_in_any_run(&self, point: &InjectionPoint) -> u64 {
+        let name = |node: NodeId| self.shape.claim.named_nodes.get(node.index()).map(|it| &it.role);
+        Seed(point.kind)
+            .fork_by_hash((name(point.node), point.role, point.effect.peer().map(name)))
+            .0
     }
 }
 

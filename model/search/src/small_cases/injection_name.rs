@@ -93,4 +93,7 @@ pub(super) enum Name {
     DiskError,
     PartialWrite,
     SlowSync,
+    ResetOfNewConnection,
+    RequestAtClose,
+    RequestAtTimer,
 }

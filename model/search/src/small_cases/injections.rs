@@ -36,6 +36,10 @@ pub(super) const OVERTAKERS: u32 = 30;
 const LOCK_GROUPS: u32 = 4;
 /// TCP has acknowledged a request after this time, even if no thread has read it.
 const UNTIL_ACKNOWLEDGED: Duration = Duration::from_millis(70);
+/// A request arrives up to this long before a timer, and its node wakes only after that timer.
+const BEFORE_TIMER: Duration = Duration::from_millis(90);
+/// The news that a connection is closed takes this many times as long as a few messages, so that a request can cross it.
+const CLOSE_FACTOR: u32 = 30;
 /// Maximum number of links of one node that get a fault together.
 const LINKS_MAX: usize = 8;
 
@@ -64,6 +68,10 @@ pub(super) struct Injection {
     pub is_in_upkeep: bool,
     /// For a [power loss before replies](Table::before_replies), the time between the requests and the fault.
     pub unanswered_for: Option<Duration>,
+    /// A node that wakes only after the fault, so that its next system call meets that.
+    pub late_node: Option<NodeId>,
+    /// For a fault that lets a request cross a timer, the time between its start and its end.
+    pub crosses_timer_for: Option<Duration>,
 }
 
 impl Injection {
@@ -71,12 +79,19 @@ impl Injection {
         self.faults.first().and_then(Fault::kind)
     }
 
+    /// The node whose data an ending tests. In real time, that may be known only by its role.
+    pub(super) fn affected_node(&self) -> NodeId {
+        node_of(&self.victim).unwrap_or(NodeId(1))
+    }
+
     pub(super) fn is_thread_delay(&self) -> bool {
         matches!(self.faults[..], [Fault::Stall { .. }])
     }
 
     pub(super) fn has_own_requests(&self) -> bool {
-        self.is_thread_delay() || self.is_overtaken || self.unanswered_for.is_some()
+        self.is_thread_delay()
+            || self.is_overtaken
+            || self.unanswered_for.or(self.crosses_timer_for).is_some()
     }
 
     /// The same fault for a write that is to be overtaken, if it only delays the request of a `caller`. A conflicting
@@ -88,6 +103,15 @@ impl Injection {
         };
         let name = Name::OvertakenWrite;
         delays.then(|| Injection { name, span: Late, is_overtaken: true, ..self.clone() })
+    }
+
+    /// The step that also loses the reply to the caller's next attempt, if this one loses a reply and lets it try again.
+    pub(super) fn at_retry(&self) -> Option<Fault> {
+        let [Fault::Intercept(first)] = &self.faults[..] else { return None };
+        let mut second = first.clone();
+        second.nth += 1;
+        let is_retried = self.peer.is_some() && first.loss != ReplyLoss::Crash && self.span != Late;
+        is_retried.then_some(Fault::Intercept(second))
     }
 
     /// The longest faults are too costly for a pair.
@@ -250,9 +274,12 @@ impl<'a, Op> Table<'a, Op> {
                 table.add(Name::Retry, 0, Brief, Fault::Retry { client: ClientId(0), to });
                 table.add_interruptions(point);
             }
-            PointEffect::Disk { call, file } => {
-                table.add_disk_faults(point, *call, file.as_deref());
+            PointEffect::Disk { call, file, nth_of_file, nth_of_disk } => {
+                table.add_outages_at_disk(point, *call, file.as_deref(), *nth_of_file);
+                table.add_disk_errors(*call, *nth_of_disk);
             }
+            PointEffect::Connection { to } => table.add_connection_faults(seen.node, *to),
+            PointEffect::Timer { closes } => table.add_timer_faults(point, *closes),
         }
         if let Some(base) = point.longer_base {
             table.add_lags(base);
@@ -299,6 +326,8 @@ impl<'a, Op> Table<'a, Op> {
             is_overtaken: false,
             is_in_upkeep: false,
             unanswered_for: None,
+            late_node: None,
+            crosses_timer_for: None,
         };
         // A supervisor restarts a program at once.
         entry.is_quiet = entry.is_down() && span == Brief;
@@ -320,7 +349,10 @@ impl<'a, Op> Table<'a, Op> {
                 // A failed write is missing anyway, and a power loss could undo the node's reaction to the error.
                 let kinds = match fault {
                     Fault::Disk {
-                        what: DiskFault::Fails { call: DiskCall::Write, .. }, ..
+                        what:
+                            DiskFault::Fails { call: DiskCall::Write, .. }
+                            | DiskFault::FailsLater { call: DiskCall::Write, .. },
+                        ..
                     } => [Crashes, PowerLoss, Stops],
                     _ => [PowerLoss, Crashes, Stops],
                 };
@@ -667,18 +699,23 @@ impl<'a, Op> Table<'a, Op> {
         };
         let tier = u8::from(caller.is_none());
         for loss in ReplyLoss::claimed(&cluster.shape.claim, caller.is_none(), Duration::ZERO) {
-            let cut = |span| lose(ReplyLoss::Cut(cluster.lengths.with_requests(span)));
+            let block_for = |time: Duration| {
+                let mut loss = loss;
+                loss.blocks_for().into_iter().for_each(|lasts| *lasts = time);
+                lose(loss)
+            };
+            let lengths = &cluster.lengths;
             match loss {
                 ReplyLoss::Crash => {
                     self.add(Name::CrashOfServer, tier, Brief, lose(loss));
                     self.add(Name::LongCrashOfServer, 2, Long, lose(loss));
                 }
-                ReplyLoss::Cut(_) if caller.is_some() => {
-                    self.add(Name::LostReply, 1, Long, cut(Long));
-                    self.add(Name::LateReply, 1, Late, cut(Late));
+                ReplyLoss::Reset => self.add(Name::ResetAtReply, tier, Brief, lose(loss)),
+                _ if caller.is_some() => {
+                    self.add(Name::LostReply, 0, Long, block_for(lengths.patience));
+                    self.add(Name::LateReply, 1, Late, block_for(lengths.with_requests(Late)));
                 }
-                ReplyLoss::Cut(_) => self.add(Name::LostResponse, 2, Late, cut(Long)),
-                _ => self.add(Name::ResetAtReply, tier, Brief, lose(loss)),
+                _ => self.add(Name::LostResponse, 2, Late, block_for(lengths.with_requests(Long))),
             }
         }
     }
@@ -723,13 +760,50 @@ impl<'a, Op> Table<'a, Op> {
         self.add_outage(Name::LaggingNode, 1, Long, Partitions);
     }
 
-    fn add_disk_faults(&mut self, point: &Point, call: FileCall, file: Option<&str>) {
+    /// Ends a new connection before the first system call of one of its ends.
+    fn add_connection_faults(&mut self, client: NodeId, server: NodeId) {
+        for (late, other) in [(server, client), (client, server)] {
+            let entries = self.entries.len();
+            (self.victim, self.peer) = (other.into(), Some(late));
+            match self.cluster.shape.claim.has_link_resets() {
+                true => {
+                    let reset = Fault::ResetLink { from: other.into(), to: late.into() };
+                    self.add(Name::ResetOfNewConnection, 1, Brief, reset);
+                }
+                false => self.add_outage(Name::ResetOfNewConnection, 2, Brief, Crashes),
+            }
+            self.entries[entries..].iter_mut().for_each(|entry| entry.late_node = Some(late));
+        }
+    }
+
+    /// Lets a request arrive just as a timer expires. If that closes a connection, its other end learns of it too late.
+    fn add_timer_faults(&mut self, point: &Point, closes: Option<NodeId>) {
+        let (node, time) = (self.victim.clone(), self.cluster.lengths.soon * CLOSE_FACTOR);
+        if let Some(peer) = closes {
+            let (from, to, what) = (node.clone(), Target::Node(peer), LinkFault::Late { by: time });
+            self.add(
+                Name::RequestAtClose,
+                0,
+                Brief,
+                Fault::Link { from: from.clone(), to: to.clone(), what, lasts: MOMENT },
+            );
+            self.add(Name::RequestAtClose, 0, Brief, Fault::Hold { from, to });
+        }
+        if point.seen.at.since(point.began) > BEFORE_TIMER {
+            self.when = When::At(Time::ZERO + point.seen.at.since(Time::ZERO + BEFORE_TIMER));
+            let late = Fault::WakeLate { node, by: BEFORE_TIMER + MOMENT, lasts: BEFORE_TIMER * 2 };
+            self.add(Name::RequestAtTimer, 1 + u8::from(closes.is_none()), Brief, late);
+        }
+        self.entries.iter_mut().for_each(|entry| entry.crosses_timer_for = Some(time));
+    }
+
+    fn add_outages_at_disk(&mut self, point: &Point, call: FileCall, file: Option<&str>, nth: u32) {
         let node = self.victim.clone();
         if let Some(name) = file {
             let faults = file_faults(&Seen::File(call, name.to_owned()), &self.cluster.shape, 90);
             for (index, fault) in faults.into_iter().enumerate() {
                 if let FileFault::Outage(is_after, kept) = fault {
-                    let point = FilePoint::new(is_after, call, FilePattern::new(name));
+                    let point = FilePoint::new(is_after, call, FilePattern::new(name)).at_nth(nth);
                     let tier = u8::from(call != FileCall::Syncs) + index.min(2) as u8;
                     self.add(
                         Name::OutageAtFile,
@@ -751,20 +825,22 @@ impl<'a, Op> Table<'a, Op> {
                 );
             }
         }
+    }
+
+    /// `nth` counts the calls of this kind at the instant of the step.
+    fn add_disk_errors(&mut self, call: FileCall, nth: u32) {
         let call = match call {
-            FileCall::Writes if point.is_next_call => DiskCall::Write,
-            FileCall::Syncs if point.is_next_call => DiskCall::Sync,
+            FileCall::Writes => DiskCall::Write,
+            FileCall::Syncs => DiskCall::Sync,
             _ => return,
         };
+        let node = self.victim.clone();
         let disk = |what| Fault::Disk { node: node.clone(), what };
-        self.add(Name::DiskError, 0, Brief, disk(DiskFault::Fails { call, kept_percent: 0 }));
+        self.add(Name::DiskError, 0, Brief, disk(DiskFault::failure(nth, call, 0)));
         match call {
-            DiskCall::Write => self.add(
-                Name::PartialWrite,
-                1,
-                Brief,
-                disk(DiskFault::Fails { call, kept_percent: 50 }),
-            ),
+            DiskCall::Write => {
+                self.add(Name::PartialWrite, 1, Brief, disk(DiskFault::failure(nth, call, 50)));
+            }
             DiskCall::Sync => {
                 let lasts = self.cluster.lengths.with_requests(Long);
                 self.add(Name::SlowSync, 1, Long, disk(DiskFault::Slow { by: lasts, lasts }));

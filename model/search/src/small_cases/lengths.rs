@@ -1,5 +1,6 @@
 //! Derives the lengths of the faults and waits of small cases from the measured timeouts.
 
+use crate::generate::endings::Pace;
 use crate::generate::episodes::Scales;
 use crate::generate::timeouts::Timeouts;
 use schism_core::schedule::Timing;
@@ -16,6 +17,11 @@ const CHEAP_RANGE: [Duration; 2] = [Duration::from_millis(1_200), Duration::from
 const PROGRAM_RANGE: [Duration; 2] = [Duration::from_millis(2_500), Duration::from_secs(20)];
 /// The time in which a system without elections finishes the background work of a request or a restart.
 const BACKGROUND_WORK: Duration = Duration::from_millis(1_200);
+/// It outlasts the usual timeouts of up to a minute.
+const PATIENCE: Duration = Duration::from_secs(70);
+/// A quiet program is watched for its periodic work for this number of its idle events, and at most this time.
+const WATCHED_EVENTS: u32 = 2_000;
+const WATCHED_TIME_MAX: Duration = Duration::from_secs(75);
 
 /// How long a fault lasts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -38,6 +44,10 @@ pub(super) struct Lengths {
     pub rest: Duration,
     /// The time in which a node that has returned catches up.
     pub recovery: Duration,
+    /// The time in which the periodic work that follows a write is done.
+    pub background: Duration,
+    /// The time after which each caller with a timeout has given up.
+    pub patience: Duration,
     late: Duration,
     long: Duration,
     longest: Duration,
@@ -78,6 +88,9 @@ impl Lengths {
             soon,
             rest: round_up(if timeouts.failover.is_some() { soon * 2 } else { background }),
             recovery: round_up(timeouts.failover.map_or(background, |it| it * 3 / 2).max(soon)),
+            background: round_up(scales.background),
+            // A node that backs off during the wait may need as long to recover.
+            patience: if scales.is_cheap { timing.settle } else { PATIENCE }.max(long * 2),
             // TCP doubles its wait before each retransmission, so a segment can be twice as late as its link.
             late: round_up(timeouts.longest().unwrap_or(timing.client_timeout).min(long) * 9 / 20),
             long,
@@ -89,6 +102,21 @@ impl Lengths {
     pub(super) fn idle_time(scales: &Scales, timeouts: &Timeouts) -> Duration {
         let usual = if scales.is_cheap { CHEAP_RANGE[0] } else { Duration::from_secs(6) };
         timeouts.failover.map_or(usual, |failover| (failover * 2).clamp(usual / 4, usual))
+    }
+
+    /// The same for programs whose idle events have this mean time between them.
+    pub(super) fn long_idle_time(idle_gap: Duration) -> Duration {
+        round_up(idle_gap.saturating_mul(WATCHED_EVENTS).min(WATCHED_TIME_MAX))
+    }
+
+    /// Lets endings wait for work that an idle run has done this long after its write.
+    pub(super) fn await_work(&mut self, delay: Duration) {
+        self.background = self.background.max(round_up(delay * 5 / 4));
+    }
+
+    pub(super) const fn pace(&self) -> Pace {
+        let Lengths { soon, recovery, background, long, .. } = *self;
+        Pace { soon, recovery, absence: long, background }
     }
 
     pub(super) const fn of(&self, span: Span) -> Duration {

@@ -6,6 +6,7 @@ use super::injections::{Injection, OVERTAKERS, READ_INTERVALS, THREAD_DELAY};
 use super::lengths::Span;
 use super::workload::Work;
 use crate::generate::Routing;
+use crate::generate::endings::{Ending, Move};
 use crate::generate::episodes::set_duration;
 use crate::generate::simple_faults::allows_down;
 use crate::generate::swarm::takes_down;
@@ -26,7 +27,7 @@ const CROWD: usize = 12;
 /// A small case while it is written.
 pub(super) struct Script<'a, Op> {
     cluster: &'a Cluster<Op>,
-    base: &'a Base<Op>,
+    pub base: &'a Base<Op>,
     pub steps: Vec<Step<Op>>,
     /// The steps that must act if the case is to count as covered.
     pub planned: Vec<usize>,
@@ -35,6 +36,8 @@ pub(super) struct Script<'a, Op> {
     /// The writes that are left.
     conflicts: std::slice::Iter<'a, Work<Op>>,
     unrelated: std::slice::Iter<'a, Work<Op>>,
+    /// The writes that a fault has met, each as the read that shows it, with its client and its node.
+    own_reads: Vec<(Work<Op>, u32, Target)>,
 }
 
 impl<'a, Op: Clone> Script<'a, Op> {
@@ -49,6 +52,7 @@ impl<'a, Op: Clone> Script<'a, Op> {
             when: AT_ONCE,
             conflicts,
             unrelated,
+            own_reads: Vec::new(),
         }
     }
 
@@ -56,6 +60,9 @@ impl<'a, Op: Clone> Script<'a, Op> {
     pub(super) fn single(&mut self, fault: &Injection, checks_availability: bool) {
         self.when = fault.when;
         self.begin(fault, Duration::ZERO);
+        if let Some(time) = fault.crosses_timer_for {
+            return self.cross_timer(fault, time);
+        }
         self.give_work(fault);
         self.overwrite_unanswered_request(fault);
         match fault.is_overtaken {
@@ -68,6 +75,50 @@ impl<'a, Op: Clone> Script<'a, Op> {
         }
         self.end(fault);
         self.ask_returned_node(fault);
+    }
+
+    /// Sends a request while the node's timer expires, and reads afterwards.
+    fn cross_timer(&mut self, fault: &Injection, time: Duration) {
+        let (write, server) = (self.conflicts.next(), self.nearest_server(fault));
+        self.when = NEXT;
+        self.send(write.or(self.base.workload.read.as_ref()), 0, server.clone());
+        self.when = When::After(time);
+        self.end(fault);
+        self.send(self.base.workload.read.as_ref(), 0, server);
+    }
+
+    /// Adds a fault that no request repairs, and then an ending.
+    pub(super) fn with_ending(&mut self, fault: &Injection, ending: Ending) {
+        let lengths = &self.cluster.lengths;
+        self.when = fault.when;
+        self.begin(fault, Duration::ZERO);
+        self.give_work(fault);
+        self.when = When::After(lengths.of(fault.span));
+        // The restart after a fault of a disk is left to the ending.
+        let ends = fault.ends.iter().filter(|end| end.kind().is_none());
+        ends.for_each(|end| self.push(Action::Fault(end.clone())));
+        let mut waited = Duration::ZERO;
+        for step in ending.moves(&self.cluster.shape, fault.affected_node(), lengths.pace()) {
+            if !waited.is_zero() {
+                self.when = When::After(waited);
+            }
+            waited = match step {
+                Move::Wait(time) => waited + time,
+                Move::Write(_) => {
+                    let write = self.unrelated.next();
+                    if self.send(write, 0, self.nearest_server(fault)) {
+                        Duration::ZERO
+                    } else {
+                        waited
+                    }
+                }
+                Move::Fault(fault) => {
+                    self.planned.extend(fault.kind().map(|_| self.steps.len()));
+                    self.push(Action::Fault(fault));
+                    Duration::ZERO
+                }
+            };
+        }
     }
 
     /// Delays the threads of a node, and reads there while it applies a write that another node has acknowledged.
@@ -189,6 +240,15 @@ impl<'a, Op: Clone> Script<'a, Op> {
 
     /// Faults that end by themselves last `longer` than usual.
     fn begin(&mut self, injection: &Injection, longer: Duration) {
+        if let Some(node) = injection.late_node {
+            let soon = self.cluster.lengths.soon;
+            self.push(Action::Fault(Fault::WakeLate {
+                node: node.into(),
+                by: soon * 2,
+                lasts: soon,
+            }));
+            self.when = When::After(soon);
+        }
         for mut fault in injection.faults.iter().cloned() {
             if !longer.is_zero() {
                 set_duration(
@@ -218,7 +278,12 @@ impl<'a, Op: Clone> Script<'a, Op> {
         };
         for (client, to) in [0, 2].into_iter().zip(self.fan_out(own.into_iter().chain(other))) {
             let write = self.unrelated.next();
-            self.send(write, client, to);
+            if self.send(write, client, to.clone())
+                && let Some(Work::Request(write)) = write
+                && let Some(read) = (self.cluster.read_back)(write)
+            {
+                self.own_reads.push((Work::Request(read), client, to));
+            }
         }
     }
 
@@ -226,7 +291,7 @@ impl<'a, Op: Clone> Script<'a, Op> {
     /// read show that the node has repeated the request.
     fn overwrite_unanswered_request(&mut self, fault: &Injection) {
         let loses_reply = fault.span == Span::Long
-            && matches!(&fault.faults[..], [Fault::Intercept(it)] if matches!(it.loss, ReplyLoss::Cut(_)));
+            && matches!(&fault.faults[..], [Fault::Intercept(it)] if !matches!(it.loss, ReplyLoss::Reset | ReplyLoss::Crash | ReplyLoss::Pause(_)));
         let is_forwarded = fault.peer.is_some()
             && fault.peer == node_of(&self.base.server)
             && self.cluster.focus.routing != Routing::MainRole;
@@ -258,6 +323,10 @@ impl<'a, Op: Clone> Script<'a, Op> {
         self.when = When::After(lengths.of(fault.span));
         if fault.is_quiet || self.stops_only_server(fault) {
             return;
+        }
+        // A session guarantee concerns only the client that has written.
+        for (read, client, to) in std::mem::take(&mut self.own_reads) {
+            self.send(Some(&read).filter(|_| fault.span != Span::Brief), client, to);
         }
         let others = self.other_servers(&fault.victim);
         // The write would hide what the fault has lost.

@@ -59,7 +59,7 @@ pub(super) struct Sampler<'a, Op> {
     pub kinds: Vec<String>,
 }
 
-fn kind_of(op: &impl Display) -> String {
+pub(super) fn kind_of(op: &impl Display) -> String {
     op.to_string().chars().take_while(|it| it.is_alphabetic() || "-_".contains(*it)).collect()
 }
 

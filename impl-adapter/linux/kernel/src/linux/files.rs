@@ -172,6 +172,12 @@ impl Files {
         self.folder.set_fault(FULL_FAULT, faults.full.map(CallFault::Full));
         self.folder.set_fault(SYNC_FAULT, faults.sync.map(CallFault::FailSync));
         self.folder.set_fault(CORRUPTION, faults.tears.map(corruption));
+        // A count goes on while other faults change.
+        let counts = [0, 1].map(|call| {
+            let spared = faults.spared[call];
+            (spared != self.faults.spared[call]).then(|| spared.map_or(0, |(_, count)| count))
+        });
+        self.folder.spare_calls(counts);
         self.faults = faults;
     }
 

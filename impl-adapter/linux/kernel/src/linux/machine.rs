@@ -231,7 +231,7 @@ impl Machine {
                 _ => "lost its simulated kernel, which has crashed or was killed".to_owned(),
             };
             let outputs = vec![Output::Unsupported(reason)];
-            Step { now: clocks.now, outputs, wake_at: None, ending: Some(Ending::GaveUp) }
+            Step { now: clocks.now, outputs, ending: Some(Ending::GaveUp), ..Step::default() }
         });
         for output in &mut step.outputs {
             if let Output::Log(text) | Output::Unsupported(text) | Output::RealFile(text, _) =

@@ -292,6 +292,8 @@ impl Kernel {
         }
         let id = self.threads.current().id;
         self.descriptors.held = self.threads.current().held;
+        self.costly_calls +=
+            u32::from(matches!(call.number, libc::SYS_execve | libc::SYS_exit_group));
         let result = self.dispatch_within_limits(&call);
         self.descriptors.held = None;
         if self.boot.logs_calls {

@@ -11,6 +11,9 @@ use std::time::Duration;
 pub(super) struct Faults {
     active: Vec<ActiveFault>,
     met: BTreeSet<usize>,
+    /// The numbers of writes and of syncs that succeed before one can meet a single failure.
+    pub spared_writes: u32,
+    pub spared_syncs: u32,
 }
 
 struct ActiveFault {
@@ -102,6 +105,11 @@ impl Faults {
             })
         })
     }
+}
+
+/// Counts a call, and returns whether it is one of those that are `spared`.
+pub(super) fn spares(spared: &mut u32) -> bool {
+    std::mem::replace(spared, spared.saturating_sub(1)) > 0
 }
 
 fn error_number(error: CallError) -> c_int {

@@ -322,6 +322,13 @@ impl LocalFolder {
         fault.into_iter().for_each(|fault| self.0.faults.begin(id, fault, None));
     }
 
+    /// Lets these numbers of writes and of syncs succeed before one can fail. `None` keeps the present count.
+    pub fn spare_calls(&mut self, [writes, syncs]: [Option<u32>; 2]) {
+        let faults = &mut self.0.faults;
+        faults.spared_writes = writes.unwrap_or(faults.spared_writes);
+        faults.spared_syncs = syncs.unwrap_or(faults.spared_syncs);
+    }
+
     /// The ids of the faults that calls have met since this was last asked.
     pub fn take_met_faults(&mut self) -> BTreeSet<usize> {
         self.0.faults.take_met()

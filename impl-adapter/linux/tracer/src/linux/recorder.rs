@@ -5,7 +5,7 @@
 
 use super::call::{Call, PathArgument, Position, Source};
 use super::caller::Caller;
-use super::faults::Faults;
+use super::faults::{Faults, spares};
 use super::kernel;
 use super::open_file::OpenFile;
 use super::record::{Record, WHOLE_FILE, inode_at};
@@ -294,7 +294,9 @@ impl Recorder {
         }
         let change = Change::Write { file, offset, sync, source };
         // write(2): a call that stores some data returns its size, and the next call gets the error.
-        if let Some(percent) = self.faults.take_short_write()
+        let is_spared = spares(&mut self.faults.spared_writes);
+        if !is_spared
+            && let Some(percent) = self.faults.take_short_write()
             && let Source::Buffer { length: count, .. } | Source::Vectors { count, .. } = source
             && let shorter @ 1.. = count.saturating_mul(percent.min(99).into()) / 100
         {
@@ -302,7 +304,7 @@ impl Recorder {
         }
         let growth = || offset.saturating_add(caller.size(source)).saturating_sub(length);
         let error = self.lack_of_space(&growth).or_else(|| self.faults.error(&[Io, ReadOnly]));
-        let fails = |fault| matches!(fault, CallFault::FailWrite(_));
+        let fails = |fault| !is_spared && matches!(fault, CallFault::FailWrite(_));
         Ok(follow(change, error.or_else(|| self.faults.meet(&fails).map(|_| libc::EIO))))
     }
 
@@ -394,7 +396,10 @@ impl Recorder {
     ) -> Result<c_int> {
         let end = self.ending_sync.take().map(Operation::sync_end_mark);
         self.record.read_mapped(file, range.clone())?;
-        let applies = |fault| matches!(fault, CallFault::Lies | CallFault::FailSync(_));
+        let is_spared = spares(&mut self.faults.spared_syncs);
+        let applies = |fault| {
+            fault == CallFault::Lies || !is_spared && matches!(fault, CallFault::FailSync(_))
+        };
         let failure = self.faults.error(&[Io]).map(|_| CallFault::FailSync(0));
         let (number, is_whole) = (file.number, range == WHOLE_FILE);
 

@@ -47,6 +47,19 @@ where
         Ok(())
     }
 
+    /// Waits until a node answers a read. Some systems refuse all reads before their first write, so the wait just ends
+    /// after a part of the start timeout.
+    pub(super) async fn await_first_read(&mut self) -> Result<()> {
+        let deadline = Instant::now() + self.system.start_timeout / super::set_up::READY_PARTS;
+        while let Some(read) = (self.workload.service_read)(&self.system)
+            && self.nodes_that_answer(&read).await.is_empty()
+            && Instant::now() < deadline
+        {
+            run_for(self, PROBE_PAUSE).await?;
+        }
+        Ok(())
+    }
+
     /// The number of nodes that must answer each final read. A node that is not ready has its own
     /// verdict.
     pub(super) fn required_servers(&self) -> usize {

@@ -75,7 +75,9 @@ where
             self.state.timing.settle = self.state.timing.settle.max(self.system.start_timeout);
             return Ok(());
         }
-        if self.system.has_client() {
+        if self.system.has_client() && self.skips_setup_write {
+            self.await_first_read().await?;
+        } else if self.system.has_client() {
             // With a wrong password, clients also cannot ask for the leader.
             self.write_and_read(FIRST_OWN_KEY).await?;
         }

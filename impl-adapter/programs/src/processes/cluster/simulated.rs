@@ -262,6 +262,7 @@ impl SimulatedCluster {
         let schedule = Schedule { timing, ..Schedule::new(start.nodes) };
         let mut cluster = Self::of_source(&start.source, workload, start.kernel, &schedule)?;
         cluster.begins_unformed = start.is_unformed;
+        cluster.skips_setup_write = start.skips_write;
         cluster.unused_ports = start.unused_ports.iter().copied().map(NodeId).collect();
         cluster.begins_with =
             start.backup.map(|(number, node)| (cluster.hosts.backup_path(number), NodeId(node)));

@@ -61,6 +61,7 @@ pub(super) struct SystemHarness {
     header: Schedule<AnyOp>,
     claim: schism::Nemesis,
     begins_unformed: bool,
+    skips_setup_write: bool,
     first_stage: RefCell<Option<Stage>>,
     /// The backup with which the cluster begins, if it only has to show what that contains.
     restored: Option<Restored>,
@@ -113,6 +114,8 @@ enum Progress {
 #[derive(Default)]
 struct State {
     machine: Option<Machine>,
+    /// The number of system calls on that machine since the setup.
+    calls: u64,
     /// The operator's time at which the time of the run is 0.
     offset: Duration,
     /// When the machine wants its next event, and when the simulator calls next.
@@ -230,6 +233,7 @@ impl SystemHarness {
             first_stage: RefCell::new(Some(Stage::Steps { tries_digest, samples_metrics })),
             claim: schedule.claim.clone(),
             begins_unformed: schedule.begins_unformed(),
+            skips_setup_write: schedule.skips_setup_write(),
             restored: None,
             options: RunOptions::default(),
             serving: RefCell::new(Some(Vec::new())),
@@ -332,6 +336,7 @@ impl SystemHarness {
             backup: self.restored.as_ref().map(|restored| (restored.number, restored.node)),
             serving: self.serving.borrow().clone(),
             is_unformed: self.begins_unformed,
+            skips_write: self.skips_setup_write,
             unused_ports: self.known_unused_ports(),
         };
         let state = &mut *self.state.borrow_mut();
@@ -450,6 +455,7 @@ impl SystemHarness {
         };
         let step = machine.step(Clocks { now: now.0 * 1_000, jumped: 0 }, &state.inputs);
         state.inputs.clear();
+        state.calls += u64::from(step.calls);
         state.machine_due = step.wake_at.map(|due| Time(due.div_ceil(1_000)));
         (step.outputs, step.ending.is_some())
     }
@@ -657,7 +663,8 @@ impl SystemHarness {
         self.system.system.count_patterns(&matched, &mut trace.remarks);
         self.state.borrow().restarts.record(&self.system.system, &mut trace.remarks);
         self.system.system.complete_remarks(trace, ProgramRemarks::new(label_packet, Vec::new()));
-        let State { findings, moments, archives, .. } = self.state.take();
+        let State { findings, moments, archives, calls, .. } = self.state.take();
+        trace.remarks.system_calls += calls;
         if let Some(violation) = &mut trace.remarks.violation {
             violation.explanation =
                 self.with_real_paths(std::mem::take(&mut violation.explanation));
@@ -744,7 +751,8 @@ impl Harness<Server> for SystemHarness {
         if self.system.system.syncs_setup {
             run.sync_all_files();
         }
-        self.state.borrow_mut().offset = run.now().since(Time::ZERO);
+        let state = &mut *self.state.borrow_mut();
+        (state.offset, state.calls) = (run.now().since(Time::ZERO), 0);
     }
 
     fn quiesce(&self, run: &mut ServerRun<'_, '_>) {

@@ -1,24 +1,22 @@
 //! The state that the workers of a search share. It hands out the next case, and learns from each run in an order that
 //! does not depend on the threads.
 
+use super::guide::{Context, Guide, Planned};
 use super::{CaseRun, Stop};
 use crate::engine::execute::Engine;
 use crate::engine::trials::Watch;
 use crate::engine::trials::cases::{
-    CASES_PER_SET_UP, case_in_slot, case_seed, generate_branch, generate_schedule, header_of,
-    spare_seed, take_turns, timing_of_walks, watched_case,
+    case_in_slot, generate_schedule, take_turns, timing_of_walks, watched_plain_case, watched_walk,
 };
 use crate::engine::trials::small_cases::{
-    case_limit, count_small_cases, mix_of, small_case, small_cases,
+    case_limit, count_small_cases, has_default_limit, mix_of, small_case, small_cases,
 };
 use schism_core::fault::Fault;
 use schism_core::schedule::{Schedule, size_text};
-use schism_history::id::NodeId;
 use schism_history::seed::Seed;
 use schism_recording::behaviour::Topic;
 use schism_search::any_node::AnyOp;
-use schism_search::avoidance::avoid;
-use schism_search::case::{Case, EndedCase, Parent, set_up_of};
+use schism_search::case::{Case, EndedCase};
 use schism_search::corpus::{self, SCHEDULES_MAX};
 use schism_search::counterexample::Tally;
 use schism_search::failures::{DistinctFailure, Failures};
@@ -26,9 +24,11 @@ use schism_search::feedback::Feedback;
 use schism_search::generate::episodes::Limits;
 use schism_search::generate::swarm::{Feature, features};
 use schism_search::mutate;
-use schism_search::places::{Place, Places, find_hub};
-use schism_search::scheduler::{BLOCK, Scheduler, Slot, Slots, Turn};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use schism_search::places::Places;
+use schism_search::scheduler::{Scheduler, Slot, Slots, Turn};
+use schism_search::small_cases::{Candidate, Discoveries, Plan};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -45,6 +45,8 @@ pub(crate) struct Search {
     pub slots: Slots,
     /// `None` unless the nodes are those of a target file in virtual time.
     watch: Option<Watch>,
+    /// Whether the work of its cases decides when it ends.
+    pub has_default_budget: bool,
     /// The schedules that variations start from.
     corpus: Vec<Schedule<AnyOp>>,
     /// The number of schedules that it has from an earlier search.
@@ -60,19 +62,16 @@ pub(crate) struct State {
     pub failures: Failures<AnyOp>,
     /// The first case that gave two different traces.
     pub nondeterminism: Option<(u64, Schedule<AnyOp>)>,
-    /// The branches that workers have taken and not begun.
-    planned: BTreeMap<u64, Case<AnyOp>>,
+    /// `None` unless the search watches programs.
+    guide: Option<Guide>,
+    /// The cases of the guide that workers have taken and not begun.
+    planned: BTreeMap<u64, Planned>,
     /// The runs that the search has not learned from yet; `None` if one was cancelled.
-    runs: BTreeMap<u64, Option<EndedCase<AnyOp>>>,
-    /// The hub that the first case of each batch has shown.
-    hubs: BTreeMap<u64, Option<NodeId>>,
-    /// The features that were blamed for listed failures, by the branch at which they changed.
-    blamed: BTreeMap<u64, BTreeSet<Feature>>,
-    /// The deep place of the first branch in a block, with the number of that block.
-    base: Option<(u64, Place<AnyOp>)>,
-    /// The schedules of the corpus that have no places. They take the turns of some branches.
-    unwatched: VecDeque<Schedule<AnyOp>>,
+    runs: BTreeMap<u64, Option<Lesson>>,
 }
+
+/// A run with its work, and those of its injection points that may be new.
+struct Lesson(EndedCase<AnyOp>, Duration, Vec<Candidate>);
 
 impl Search {
     /// Reads the corpus. The failures in `earlier` do not stop the search.
@@ -93,26 +92,32 @@ impl Search {
                 Some(schedule)
             });
         }
-        let (mut feedback, mut unwatched) = (Feedback::new(places), VecDeque::new());
+        let (mut feedback, mut unwatched) = (Feedback::new(places), Vec::new());
         if let Some(watch) = &mut watch {
             watch.watcher.remove_probes(&feedback.keep_new_code(&mut watch.sightings, 0));
             unwatched.extend(corpus.drain(..).filter(|_| watch.scales.limits == Limits::default()));
         }
-        let mut slots = plan_slots(&engine, watch.is_some(), corpus.len() as u64 * VARIATIONS);
-        slots.avoids_failures |= !earlier.is_empty();
+        let slots = Slots {
+            shard: engine.settings.shard,
+            limit: case_limit(&engine),
+            variations: engine.settings.shard.range(corpus.len() as u64 * VARIATIONS),
+            has_rounds: engine.settings.corpus.is_some() && watch.is_none(),
+            mix: mix_of(&engine),
+            is_guided: watch.is_some(),
+        };
+        let context =
+            watch.as_ref().map(|watch| Context { engine: &engine, watch, slots: &slots, seed });
         let state = State {
             scheduler: Scheduler::new(slots.clone()),
             feedback,
             failures: Failures::new(earlier),
             nondeterminism: None,
+            guide: context.map(|context| Guide::new(context, unwatched)),
             planned: BTreeMap::new(),
             runs: BTreeMap::new(),
-            hubs: watch.iter().map(|watch| (0, watch.hub)).collect(),
-            blamed: BTreeMap::new(),
-            base: None,
-            unwatched,
         };
         Search {
+            has_default_budget: watch.is_some() && has_default_limit(&engine),
             engine,
             seed,
             slots,
@@ -134,18 +139,28 @@ impl Search {
         let mut state = self.state();
         loop {
             self.learn(&mut state);
-            let State { scheduler, failures, nondeterminism, hubs, .. } = &mut *state;
+            let State { scheduler, failures, nondeterminism, guide, feedback, planned, .. } =
+                &mut *state;
             let failing = failures.next_position().filter(|_| !self.engine.settings.keeps_going);
-            let stops = failing.into_iter().chain(nondeterminism.as_ref().map(|it| it.0));
-            match scheduler.take(stops.fold(end, u64::min), |source| hubs.contains_key(&source)) {
+            let budget = guide.as_ref().filter(|_| self.has_default_budget && scheduler.is_ready());
+            let budget = budget.and_then(|guide| guide.default_cases(&self.engine));
+            budget
+                .iter()
+                .for_each(|cases| self.engine.settings.planned_cases.store(*cases, Relaxed));
+            let stops =
+                failing.into_iter().chain(nondeterminism.as_ref().map(|it| it.0)).chain(budget);
+            match scheduler.take(stops.fold(end, u64::min)) {
                 Turn::Run(position) => {
-                    if let Some((watch, Slot::Branch { turn, .. })) =
-                        self.watch.as_ref().zip(self.slots.at(position))
-                        && let Some(case) = self.plan_branch(watch, &mut state, (position, turn))
-                    {
-                        state.planned.insert(position, case);
+                    if let Some((guide, watch)) = guide.as_mut().zip(self.watch.as_ref()) {
+                        let context = Context {
+                            engine: &self.engine,
+                            watch,
+                            slots: &self.slots,
+                            seed: self.seed,
+                        };
+                        planned.insert(position, guide.plan(context, feedback));
                     }
-                    // Another worker may be able to take the next branch now.
+                    // Another worker may be able to take the next case now.
                     self.has_new_run.notify_one();
                     return Some(position);
                 }
@@ -166,86 +181,56 @@ impl Search {
         while let Some((position, run)) =
             state.scheduler.next_to_learn().and_then(|next| state.runs.remove_entry(&next))
         {
-            state.scheduler.note_learned(position);
-            let new_code = run.map(|run| state.feedback.learn(run)).unwrap_or_default();
+            state.scheduler.note_learned();
+            let new_code = run.map(|run| self.learn_from(state, position, run)).unwrap_or_default();
             // The search learns from each case that still runs later, so none misses a place that counts as its own.
             self.watch.iter().for_each(|watch| watch.watcher.remove_probes(&new_code));
         }
     }
 
-    /// `None` if no place is known.
-    fn plan_branch(
-        &self,
-        watch: &Watch,
-        state: &mut State,
-        (position, number): (u64, u64),
-    ) -> Option<Case<AnyOp>> {
-        let blamed = state.feedback.avoidance.blamed();
-        if state.blamed.values().next_back() != Some(&blamed) {
-            state.blamed.insert(position, blamed.clone());
+    /// Returns the places in the code that the run was the first to reach.
+    fn learn_from(&self, state: &mut State, position: u64, lesson: Lesson) -> Vec<u32> {
+        let Lesson(run, work, candidates) = lesson;
+        if let Some(guide) = &mut state.guide {
+            guide.learn(&self.engine, (position, &run), (work, candidates));
         }
-        if let Some(schedule) = (number % 2 == 1).then(|| state.unwatched.pop_front()).flatten() {
-            return Some(Case {
-                parent: Some(Parent::Corpus),
-                ..Case::new(schedule, "earlier case")
-            });
-        }
-        let (engine, seed, block) = (&self.engine, self.seed.fork(number), number / BLOCK);
-        let set_up = set_up_of(&header_of(engine, (watch, &self.slots), self.seed, block * BLOCK));
-        let base = state.base.as_ref().filter(|(own, _)| *own == block).map(|(_, place)| place);
-        let shape = avoid(&engine.subject.shape, &blamed, seed);
-        let sizes = (&shape, &watch.scales.limits);
-        let places = &mut state.feedback.places;
-        let near =
-            base.and_then(|base| mutate::draw_place(places, sizes, (Some(base), set_up), seed));
-        let is_short = near.is_some();
-        let (place, tries) =
-            near.or_else(|| mutate::draw_place(places, sizes, (None, set_up), seed))?;
-        let case =
-            generate_branch(engine, (watch, shape), (seed, number), (&place, tries), is_short);
-        if !is_short && place.is_deep() {
-            state.base = Some((block, place));
-        }
-        Some(case)
+        state.feedback.learn(run, &self.engine.subject.shape)
+    }
+
+    /// The slot at a position that a worker has taken.
+    pub(crate) fn slot_at(&self, state: &State, position: u64) -> Option<Slot> {
+        state.guide.as_ref().map_or_else(|| self.slots.at(position), |it| it.slot_at(position))
     }
 
     /// The case at a position that a worker has taken. Generating can take long, so it holds no lock meanwhile.
-    pub(crate) fn case_at(&self, position: u64, slot: Slot) -> Case<AnyOp> {
-        let small = if let Slot::Small { index, .. } = slot {
-            small_case(&self.engine, index)
-        } else {
-            None
-        };
-        small.unwrap_or_else(|| {
-            let mut case = self.plan_or_generate(position, slot);
-            let turn = slot.turn().or(slot.number());
-            turn.into_iter()
-                .for_each(|it| take_turns(&self.engine.subject, &mut case.schedule, it));
-            case
-        })
+    pub(crate) fn case_at(&self, position: u64) -> (Slot, Case<AnyOp>) {
+        let (engine, mut state) = (&self.engine, self.state());
+        let slot =
+            self.slot_at(&state, position).expect("the scheduler hands out only these positions");
+        let planned = state.planned.remove(&position);
+        drop(state);
+        let small =
+            if let Slot::Small { index, .. } = slot { small_case(engine, index) } else { None };
+        let mut case = small.unwrap_or_else(|| match planned.zip(self.watch.as_ref()) {
+            Some((Planned::Ready(case), _)) => *case,
+            Some((Planned::Walk(random), watch)) => watched_walk(engine, watch, self.seed, &random),
+            Some((Planned::Plain(random), watch)) => {
+                watched_plain_case(engine, watch, self.seed, &random)
+            }
+            None => self.generate(slot),
+        });
+        if let Some(turn) = slot.turn().or(slot.number()).filter(|_| case.plan.is_none()) {
+            take_turns(&engine.subject, &mut case.schedule, turn);
+        }
+        (slot, case)
     }
 
-    fn plan_or_generate(&self, position: u64, slot: Slot) -> Case<AnyOp> {
-        let (watch, turn, seed) = match (&self.watch, slot) {
-            (Some(watch), Slot::Small { index, turn, .. }) => {
-                (watch, turn, spare_seed(self.seed, index))
-            }
-            (Some(watch), Slot::New { turn, .. } | Slot::Branch { turn, .. }) => {
-                (watch, turn, case_seed(&self.engine, self.seed, turn))
-            }
-            _ => return self.generate(slot),
-        };
-        let mut state = self.state();
-        let source = self.slots.hub_source(position).filter(|_| matches!(slot, Slot::New { .. }));
-        let (planned, hub) =
-            (state.planned.remove(&position), source.and_then(|source| *state.hubs.get(&source)?));
-        let blamed = state.blamed.range(..self.slots.avoidance_source(position)).next_back();
-        let blamed = blamed.map(|(_, blamed)| blamed.clone()).unwrap_or_default();
-        drop(state);
-        planned.unwrap_or_else(|| {
-            let shape = avoid(&self.engine.subject.shape, &blamed, self.seed.fork(turn));
-            watched_case(&self.engine, (watch, &self.slots), (self.seed, turn, seed), shape, hub)
-        })
+    /// Whether the run of a case can add injection points to the search. Only the first shard adds those of random cases,
+    /// so that no fault is counted twice.
+    pub(crate) fn lists_points_of(&self, case: &Case<AnyOp>) -> bool {
+        let adds_points = self.slots.is_guided && self.slots.shard.number() == 1;
+        case.plan.as_ref().map_or(adds_points, Plan::is_single)
+            && small_cases(&self.engine).is_some()
     }
 
     /// Each round has a seed of its own, so that the report of a failure names a seed that repeats it.
@@ -278,13 +263,16 @@ impl Search {
         mut case: Case<AnyOp>,
         run: Option<CaseRun>,
     ) {
-        if let Some(((cases, plan), CaseRun { trace, .. })) =
-            small_cases(&self.engine).zip(case.plan.as_ref()).zip(run.as_ref())
-        {
-            cases.learn(plan, &case.schedule, (&trace.remarks.injection_points, &trace.steps));
+        let mut candidates = Vec::new();
+        if let Some((cases, CaseRun { trace, .. })) = small_cases(&self.engine).zip(run.as_ref()) {
+            let record = (&trace.remarks.injection_points[..], &trace.steps[..]);
+            case.plan.iter().for_each(|plan| cases.learn(plan, &case.schedule, record));
+            if self.slots.is_guided {
+                candidates = cases.candidates(&case.schedule, record);
+            }
         }
         let mut state = self.state();
-        let ended = run.map(|CaseRun { shorter, mut trace, failures, stop }| {
+        let ended = run.map(|CaseRun { shorter, mut trace, failures, stop, work }| {
             case.schedule = shorter.unwrap_or(case.schedule);
             for failure in &failures {
                 state.failures.add(failure, (position, slot), &case);
@@ -297,19 +285,16 @@ impl Search {
             {
                 state.nondeterminism = Some((position, case.schedule.clone()));
             }
-            if self.slots.first_of_batch(position) == Some(position) {
-                let hub = find_hub(&case.schedule, &trace.steps, &trace.remarks.sightings);
-                state.hubs.entry(position).or_insert(hub);
-            }
             case.sightings.append(&mut trace.remarks.sightings);
-            EndedCase {
+            let ended = EndedCase {
                 number: slot.number().map_or(0, |number| number + 1),
                 case,
                 steps: trace.steps,
                 behaviours: trace.behaviours,
                 cost: trace.counts.events,
                 failures: failures.into_iter().map(|it| it.failure).collect(),
-            }
+            };
+            Lesson(ended, work, candidates)
         });
         state.runs.insert(position, ended);
         self.has_new_run.notify_all();
@@ -318,8 +303,13 @@ impl Search {
     /// The words of the features that some cases have avoided.
     pub(crate) fn avoided_words(&self, state: &State) -> Vec<String> {
         let all = features(&self.engine.subject.shape).len();
-        let avoided: BTreeSet<&Feature> =
-            state.blamed.values().filter(|blamed| blamed.len() < all).flatten().collect();
+        let avoided: BTreeSet<&Feature> = state
+            .guide
+            .iter()
+            .flat_map(|guide| &guide.blamed)
+            .filter(|blamed| blamed.len() < all)
+            .flatten()
+            .collect();
         avoided.into_iter().map(|feature| feature.word().to_owned()).collect()
     }
 
@@ -329,8 +319,8 @@ impl Search {
         let (mut state, settings) = (self.state(), &self.engine.settings);
         self.learn(&mut state);
         if is_over {
-            for run in std::mem::take(&mut state.runs).into_values().flatten() {
-                state.feedback.learn(run);
+            for (position, run) in std::mem::take(&mut state.runs) {
+                run.into_iter().for_each(|run| _ = self.learn_from(&mut state, position, run));
             }
         }
         if let Some(watch) = &self.watch {
@@ -368,17 +358,13 @@ impl Search {
                 slots.map(|slot| self.generate(slot).schedule.to_string()).collect();
         }
         if let Some(cases) = small_cases(&self.engine) {
-            let Slots { shard, limit, mix, .. } = self.slots;
-            // Shards without a limit take blocks in turn, so only the first one knows that no earlier case is left out.
-            let is_known = limit.is_some() || shard.number() == 1;
-            let earlier = mix.small_among(shard.case_at(limit, 0).unwrap_or(0));
-            let counts = tally.account().small_cases;
-            let tried = earlier + counts.single_faults.tried + counts.pairs.tried;
-            let progress = cases.progress_after(if is_known { tried } else { 0 });
+            let progress = cases.progress_after(self.small_cases_done(&state, tally));
             corpus::set_progress(&mut tally.unusual_schedules, progress);
         }
         if is_over {
-            count_small_cases(&self.engine, tally.account_mut());
+            let none = Discoveries::default();
+            let found = state.guide.as_ref().map_or(&none, |guide| &guide.discoveries);
+            count_small_cases(&self.engine, found, tally.account_mut());
         }
         if let Some(folder) = settings
             .corpus
@@ -389,25 +375,19 @@ impl Search {
             let _ = corpus::write(folder, &tally.unusual_schedules);
         }
     }
-}
 
-fn plan_slots(engine: &Engine, is_watched: bool, variations: u64) -> Slots {
-    let (settings, shape) = (&engine.settings, &engine.subject.shape);
-    let has_faults = *shape.faults.end() > 0 && shape.claim.kinds().next().is_some();
-    Slots {
-        shard: settings.shard,
-        limit: case_limit(engine),
-        variations: settings.shard.range(variations),
-        has_rounds: settings.corpus.is_some() && !is_watched,
-        mix: mix_of(engine),
-        branches: match shape.nodes {
-            _ if !is_watched || !has_faults => 0,
-            // The files of a single node are all that it has.
-            1 => 4,
-            _ => 3,
-        },
-        batch: is_watched.then_some(CASES_PER_SET_UP),
-        avoids_failures: settings.keeps_going,
+    /// The number of enumerated small cases after which the next search can go on.
+    fn small_cases_done(&self, state: &State, tally: &Tally) -> u64 {
+        let Slots { shard, limit, mix, .. } = self.slots;
+        let counts = tally.account().small_cases;
+        let tried = counts.single_faults.tried + counts.pairs.tried;
+        match &state.guide {
+            // The shards take these cases in turn.
+            Some(guide) => guide.enumerated.min(tried) * u64::from(shard.count()),
+            // Shards without a limit take blocks in turn, so only the first one knows that no earlier case is left out.
+            None if limit.is_none() && shard.number() > 1 => 0,
+            None => mix.small_among(shard.case_at(limit, 0).unwrap_or(0)) + tried,
+        }
     }
 }
 

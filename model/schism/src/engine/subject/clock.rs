@@ -126,6 +126,15 @@ impl Work {
     }
 }
 
+/// About how much CPU time a case of programs takes. `work` is that of all its runs. For servers in C, Go, Java, Python,
+/// Node.js and Rust, the estimate was right within a factor of two.
+pub(crate) fn work_of_case<N: Node>(trace: &Trace<N>, work: Work) -> Duration {
+    const MICROS_PER_CASE: u64 = 5_000;
+    const MICROS_PER_CALL: u64 = 8;
+    Duration::from_micros(MICROS_PER_CASE + trace.remarks.system_calls * MICROS_PER_CALL)
+        + work_of_judging(work.judging_steps)
+}
+
 /// Adds a simulated run to the work of this thread, and returns it.
 pub(crate) fn count_work<N: Node>(trace: Trace<N>) -> Trace<N> {
     Work::of_run(&trace).count();

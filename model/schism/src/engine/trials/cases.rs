@@ -1,7 +1,7 @@
 //! Generates the walks and the branches of a search for the engine's runner.
 
 use super::Watch;
-use super::small_cases::{mix_of, small_case};
+use super::small_cases::{mix_of, small_case, small_cases};
 use super::timeouts::{declared_timeouts, measured_timeouts};
 use crate::engine::execute::Engine;
 use crate::engine::settings::Settings;
@@ -13,7 +13,9 @@ use schism_history::seed::Seed;
 use schism_history::time::Time;
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::case::Case;
-use schism_search::generate::episodes::{Ending, Walk};
+use schism_search::generate::endings::Ending;
+use schism_search::generate::episodes::{AvailabilityChecks, Walk};
+use schism_search::generate::plain::Plain;
 use schism_search::generate::sticky_clients::pin_clients;
 use schism_search::generate::swarm::narrow;
 use schism_search::generate::timeouts::Timeouts;
@@ -23,7 +25,8 @@ use schism_search::generate::{
 };
 use schism_search::mutate;
 use schism_search::places::Place;
-use schism_search::scheduler::{BLOCK, Slot, Slots};
+use schism_search::scheduler::Slot;
+use schism_search::set_ups::BLOCK;
 use schism_simulator::BITS_AFTER_SET_UP;
 use std::time::Duration;
 
@@ -34,12 +37,16 @@ const PROGRAMS_SETTLE: Duration = Duration::from_secs(90);
 /// From this case on, cheap walks are in [`Stage::Late`].
 const LATE_FROM: u64 = 500;
 
-/// The highest bits of a seed can name a small case, an opening or a late walk. The lower bits are then the index of the
+/// Unless the search is guided, one in this many random cases is a plain one, once the openings are over.
+const PLAIN_EVERY: u64 = 8;
+
+/// The highest bits of a seed can name a small case, an opening, a late walk or a plain case. The lower bits are then the index of the
 /// small case. The first opening has this tag, and the others have the following ones.
 const SMALL: u64 = 0xf_fff0;
 const FIRST_OPENING: u64 = 0xf_ffe0;
 const LATE: u64 = 0xf_ffdf;
 const FORMATION: u64 = 0xf_ffde;
+const PLAIN: u64 = 0xf_ffdd;
 const TAG_SHIFT: u32 = 44;
 
 const fn with_tag(seed: Seed, tag: u64) -> Seed {
@@ -75,7 +82,7 @@ pub(crate) fn seed_of_slot(engine: &Engine, base: Seed, slot: Slot) -> Seed {
 }
 
 /// The seed of a walk that takes the place of a small case after the last one.
-pub(crate) fn spare_seed(base: Seed, index: u64) -> Seed {
+fn spare_seed(base: Seed, index: u64) -> Seed {
     base.fork_by_hash(("spare", index))
 }
 
@@ -94,17 +101,23 @@ pub(crate) fn take_turns(subject: &Subject<AnyNode>, case: &mut Schedule<AnyOp>,
 }
 
 /// The seed from which the random case with this turn is generated.
-pub(crate) fn case_seed(engine: &Engine, base: Seed, turn: u64) -> Seed {
+fn case_seed(engine: &Engine, base: Seed, turn: u64) -> Seed {
     let set_up = set_up_seed(&engine.subject, base, turn);
     let seed = with_set_up_of(&engine.subject, set_up, base.fork(turn));
     match engine.capabilities().case_style {
         _ if !fits_cases(&engine.subject) => seed,
+        _ if turn % PLAIN_EVERY == PLAIN_EVERY - 1
+            && engine.subject.shape.long
+            && !engine.capabilities().is_real_time =>
+        {
+            with_tag(seed, PLAIN)
+        }
         CaseStyle::Varied if turn >= LATE_FROM => with_tag(seed, LATE),
         CaseStyle::Varied => seed,
         _ => match Stage::of_walk(turn, &engine.subject.shape.claim) {
             Stage::Opening(turn) => with_tag(seed, FIRST_OPENING + turn),
             Stage::Formation => with_tag(seed, FORMATION),
-            Stage::Early | Stage::Late => seed,
+            Stage::Early | Stage::Late | Stage::Plain => seed,
         },
     }
 }
@@ -132,24 +145,34 @@ pub(crate) fn case_of_seed(engine: &Engine, seed: Seed) -> Case<AnyOp> {
     case
 }
 
-/// The cluster of a case that the search watches, as a schedule without steps.
+/// The choices of a guided search from which one of its random cases follows.
+pub(crate) struct RandomCase {
+    pub seed: Seed,
+    /// The numbers of earlier cases that are not small, of the walks and plain cases among them, and of the walks.
+    pub turn: u64,
+    pub nth: u64,
+    pub walks: u64,
+    /// The node that seems to lead.
+    pub hub: Option<NodeId>,
+    /// It lacks the faults that the case avoids.
+    pub shape: Shape,
+}
+
+/// The cluster of a case that the search watches, as a schedule without steps. `base` is the seed of the search.
 pub(crate) fn header_of(
     engine: &Engine,
-    (watch, slots): (&Watch, &Slots),
+    watch: &Watch,
     base: Seed,
-    number: u64,
+    random: &RandomCase,
 ) -> Schedule<AnyOp> {
-    let batch = batch_seed(base, number / BLOCK * BLOCK);
+    let nth = random.nth;
     // The small cases have the set-up of the first block, so a short search gains more from that of the second.
-    let is_swapped = slots.mix.dense > 0 && number < 2 * BLOCK;
-    let turn = if is_swapped { (number + BLOCK) % (2 * BLOCK) } else { number };
-    let (nodes, settings) = watch.set_ups.of_case(turn, BLOCK - slots.branches, batch);
+    let is_swapped = small_cases(engine).is_some() && nth < 2 * BLOCK;
+    let turn = if is_swapped { (nth + BLOCK) % (2 * BLOCK) } else { nth };
+    let (nodes, settings) = watch.set_ups.of_case(turn, batch_seed(base, nth));
+    let seed = Seed(random.seed.draws().below(1 << 16));
     let mut header = Schedule {
-        seed: with_set_up_of(
-            &engine.subject,
-            set_up_seed(&engine.subject, base, number / BLOCK * BLOCK),
-            Seed(base.fork(number).draws().below(1 << 16)),
-        ),
+        seed: with_set_up_of(&engine.subject, set_up_seed(&engine.subject, base, nth), seed),
         claim: engine.subject.shape.claim.clone(),
         timing: timing_of_walks(engine),
         ..Schedule::new(nodes)
@@ -158,29 +181,43 @@ pub(crate) fn header_of(
     header
 }
 
-/// Generates a walk that the search watches, from `seed` and for the cluster of this turn. `hub` is the node that seems
-/// to lead.
-pub(crate) fn watched_case(
+/// Generates a walk that the search watches.
+pub(crate) fn watched_walk(
     engine: &Engine,
-    (watch, slots): (&Watch, &Slots),
-    (base, number, seed): (Seed, u64, Seed),
-    shape: Shape,
-    hub: Option<NodeId>,
+    watch: &Watch,
+    base: Seed,
+    random: &RandomCase,
 ) -> Case<AnyOp> {
-    let header = header_of(engine, (watch, slots), base, number);
-    let shape = Shape { nodes: header.nodes, ..shape };
-    let walks = slots.walks_before(number);
-    let stage = Stage::of_walk(walks, &shape.claim);
+    let (header, seed) = (header_of(engine, watch, base, random), random.seed.fork(1));
+    let shape = Shape { nodes: header.nodes, ..random.shape.clone() };
+    let stage = Stage::of_walk(random.walks, &shape.claim);
     // Short searches with different seeds must not all have the same main features.
-    let turn = walks + base.draws().below(1 << 16);
+    let turn = random.walks + base.draws().below(1 << 16);
     let narrowed = narrow(&shape, turn, &mut seed.fork_by_hash("swarm").draws());
     let (narrowed, main) = narrowed.filter(|_| stage == Stage::Early).unzip();
     let shape = &narrowed.unwrap_or(shape);
     let mut case = with_case_source(&engine.subject, |source| {
-        let walk = Walk::new(source, shape, &watch.scales, (seed, number)).with_main_feature(main);
-        let mut walk = walk.in_stage(stage);
-        walk.walk_from_start(&header, hub.filter(|hub| hub.0 <= shape.nodes));
+        let walk = Walk::new(source, shape, &watch.scales, (seed, random.turn));
+        let mut walk = walk.with_main_feature(main).in_stage(stage);
+        walk.walk_from_start(&header, random.hub.filter(|hub| hub.0 <= shape.nodes));
         walk.into_case(header)
+    });
+    widen_to_regions(&mut case.schedule, seed);
+    finish_case(engine, case, None, seed)
+}
+
+/// Generates a plain case that the search watches.
+pub(crate) fn watched_plain_case(
+    engine: &Engine,
+    watch: &Watch,
+    base: Seed,
+    random: &RandomCase,
+) -> Case<AnyOp> {
+    let (header, seed) = (header_of(engine, watch, base, random), random.seed.fork(1));
+    let shape = &Shape { nodes: header.nodes, ..random.shape.clone() };
+    let parts = watch.watcher.traits().parts;
+    let mut case = with_case_source(&engine.subject, |source| {
+        Plain::new((source, shape, &watch.scales), Some(&parts), seed).into_case(header)
     });
     widen_to_regions(&mut case.schedule, seed);
     finish_case(engine, case, None, seed)
@@ -189,22 +226,39 @@ pub(crate) fn watched_case(
 /// See [`mutate::branch`].
 pub(crate) fn generate_branch(
     engine: &Engine,
-    (watch, shape): (&Watch, Shape),
-    (seed, number): (Seed, u64),
+    watch: &Watch,
+    random: &RandomCase,
     place: (&Place<AnyOp>, u64),
     is_short: bool,
 ) -> Case<AnyOp> {
-    let parent = &place.0.case.schedule;
-    let shape = &Shape { nodes: parent.nodes, ..shape };
+    continue_at(engine, watch, (random, place.0), |walk, shape| {
+        mutate::branch(walk, shape, place, is_short)
+    })
+}
+
+/// See [`mutate::with_ending`].
+pub(crate) fn generate_ending(
+    engine: &Engine,
+    watch: &Watch,
+    random: &RandomCase,
+    (place, ending): (&Place<AnyOp>, Ending),
+) -> Case<AnyOp> {
+    continue_at(engine, watch, (random, place), |walk, _| mutate::with_ending(walk, place, ending))
+}
+
+/// Lets `write` continue the case of a place with a new walk, and completes the result.
+fn continue_at(
+    engine: &Engine,
+    watch: &Watch,
+    (random, place): (&RandomCase, &Place<AnyOp>),
+    write: impl FnOnce(Walk<'_, AnyOp>, &Shape) -> Case<AnyOp>,
+) -> Case<AnyOp> {
+    let parent = &place.case.schedule;
+    let shape = &Shape { nodes: parent.nodes, ..random.shape.clone() };
     let case = with_case_source(&engine.subject, |source| {
-        mutate::branch(
-            Walk::new(source, shape, &watch.scales, (seed, number)),
-            shape,
-            place,
-            is_short,
-        )
+        write(Walk::new(source, shape, &watch.scales, (random.seed, random.turn)), shape)
     });
-    finish_case(engine, case, Some(parent), seed)
+    finish_case(engine, case, Some(parent), random.seed)
 }
 
 /// Completes a case, and adds the steps that check the claim of availability.
@@ -222,14 +276,14 @@ fn finish_case(
         engine.subject.availability.as_ref().filter(|_| checks_availability(&engine.subject))
     {
         let shape = &engine.subject.shape;
-        let ending = Ending {
+        let checks = AvailabilityChecks {
             claim,
             shape,
             main_role: with_case_source(&engine.subject, |source| source.main_role(shape)),
             failover: measured_timeouts(engine).failover,
             draws: seed.fork_by_hash("ending").draws(),
         };
-        ending.end(&mut case, earlier);
+        checks.add_to(&mut case, earlier);
     }
     if engine.subject.has_sticky_clients && engine.subject.scenario.is_none() {
         pin_clients(&engine.subject.shape, &mut case.schedule);
@@ -367,6 +421,7 @@ fn generate_walk(
     let stage = match seed.0 >> TAG_SHIFT {
         LATE => Stage::Late,
         FORMATION => Stage::Formation,
+        PLAIN => Stage::Plain,
         tag @ FIRST_OPENING..SMALL => Stage::Opening(tag - FIRST_OPENING),
         _ => Stage::Early,
     };
@@ -382,7 +437,7 @@ fn generate_walk(
 }
 
 /// Number of cases in a row whose programs are set up alike, so that they can continue from one snapshot.
-pub(crate) const CASES_PER_SET_UP: u64 = 64;
+pub(crate) const CASES_PER_SET_UP: u64 = 32;
 
 /// The bits of a generated schedule's seed that decide its set-up.
 const SET_UP_BITS: u64 = 0xffff & !BITS_AFTER_SET_UP;

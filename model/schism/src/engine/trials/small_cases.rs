@@ -2,6 +2,7 @@
 //! the random cases.
 
 use super::cases::{checks_availability, fits_cases, settle_of_cases, with_case_source};
+use super::search_watcher;
 use super::timeouts::measured_timeouts;
 use crate::engine::execute::Engine;
 use crate::engine::execute::time_limits::run_trials;
@@ -20,7 +21,8 @@ use schism_search::corpus;
 use schism_search::generate::Shape;
 use schism_search::generate::episodes::Scales;
 use schism_search::scheduler::Mix;
-use schism_search::small_cases::{Enumeration, Observe, ObservedRun, Survey};
+use schism_search::set_ups::SetUps;
+use schism_search::small_cases::{Discoveries, Enumeration, Observe, ObservedRun, Survey};
 use std::time::Duration;
 
 /// A base run of a busy system ends after this number of events.
@@ -86,13 +88,16 @@ fn enumerate(engine: &Engine) -> Enumeration<AnyOp> {
         let start = Time::ZERO + engine.settings.warm_up.max(timeouts.startup);
         let threads = engine.runner().watcher().map(|it| it.thread_traits());
         let observe = |schedule: &Schedule<AnyOp>| observe(engine, schedule, Some(BASE_EVENTS_MAX));
+        let traits = engine.runner().watcher().map(|it| it.traits());
         let survey = Survey {
             source,
             shape,
             scales: &Scales { start, threads, ..Scales::new(source, shape, timeouts) },
             timeouts,
             timing,
-            parts: engine.runner().watcher().map(|it| it.traits().parts).unwrap_or_default(),
+            settings: traits.iter().flat_map(|it| SetUps::unusual_values(&it.settings)).collect(),
+            has_setup_write: traits.is_some(),
+            parts: traits.map(|it| it.parts).unwrap_or_default(),
             availability: subject.availability.clone().filter(|_| checks_availability(subject)),
             has_sticky_clients: subject.has_sticky_clients,
             may_add_requests: subject.usual_sizes.operations.as_ref() == Some(&shape.operations),
@@ -144,23 +149,31 @@ fn observe(engine: &Engine, schedule: &Schedule<AnyOp>, events_max: Option<u64>)
 /// The small case at this index; `None` after the last one.
 pub(crate) fn small_case(engine: &Engine, index: u64) -> Option<Case<AnyOp>> {
     let observe = |schedule: &Schedule<AnyOp>| observe(engine, schedule, None);
-    let mut case = small_cases(engine)?
+    let case = small_cases(engine)?
         .case(index, shows_points(engine).then_some(&observe as Observe<'_, AnyOp>))?;
+    Some(prepare_small_case(engine, case, index))
+}
+
+/// Fits a small case to the runner, and gives some of them an idle time.
+pub(crate) fn prepare_small_case(
+    engine: &Engine,
+    mut case: Case<AnyOp>,
+    index: u64,
+) -> Case<AnyOp> {
     case.schedule = engine.runner().adapt_to(case.schedule, &engine.subject.shape);
     // An idle minute of programs costs as much as many small cases.
     if !engine.policy().has_costly_programs || leaves_callers_waiting(&case.schedule) {
         engine.subject.choose_idle_time(&mut case.schedule, index);
     }
-    Some(case)
+    case
 }
 
-/// The order of small and random cases in a search without a limit of cases.
+/// The order of small and random cases in a search without a limit of cases. A guided search uses only its head.
 fn unlimited_mix(engine: &Engine, cases: &Enumeration<AnyOp>) -> Mix {
-    // Most bugs of elections and logs need several faults, and a random case of a program costs as much as many small ones.
+    // Most bugs of elections and logs need several faults.
     let (head, in_a_row) = match measured_timeouts(engine).failover {
         _ if engine.capabilities().is_real_time => (4, 1),
         Some(_) => (24, 2),
-        None if engine.policy().has_costly_programs => (48, 7),
         None => (48, 3),
     };
     let first_level = cases.first_level_len();
@@ -174,27 +187,28 @@ fn unlimited_mix(engine: &Engine, cases: &Enumeration<AnyOp>) -> Mix {
     }
 }
 
-fn has_default_limit(engine: &Engine) -> bool {
+pub(crate) fn has_default_limit(engine: &Engine) -> bool {
     engine.settings.has_default_limit()
         && engine.settings.shard.count() == 1
         && shows_points(engine)
 }
 
-/// The number of cases of all shards. Unless the user has chosen it, a small system finishes level 1, and programs get
-/// their small cases on top of the default.
+/// The number of cases of all shards. Unless the user has chosen it, a small system finishes level 1, and a search that
+/// watches programs has a [budget](schism_search::budget) of work instead.
 pub(crate) fn case_limit(engine: &Engine) -> Option<u64> {
+    if has_default_limit(engine) && search_watcher(&engine.subject).is_some() {
+        return None;
+    }
     let limit = engine.settings.effort.limit()?;
     let Some(cases) = small_cases(engine).filter(|_| has_default_limit(engine)) else {
         return Some(limit);
     };
-    let more =
-        if engine.policy().has_costly_programs { cases.first_level_len().min(limit) } else { 0 };
     let needed = if cases.first_level_len() <= SMALL_SYSTEM_MAX {
         unlimited_mix(engine, cases).dense_length()
     } else {
         0
     };
-    Some(needed.max(limit + more))
+    Some(needed.max(limit))
 }
 
 /// The order of small and random cases. In a search that is too short for it, the first third is small cases, and the two kinds then take turns.
@@ -209,9 +223,19 @@ pub(crate) fn mix_of(engine: &Engine) -> Mix {
 }
 
 /// Adds the size of the space to the account of a search, or the reason why it has no small cases.
-pub(crate) fn count_small_cases(engine: &Engine, account: &mut Account) {
+pub(crate) fn count_small_cases(
+    engine: &Engine,
+    found: &Discoveries<AnyOp>,
+    account: &mut Account,
+) {
     match small_cases(engine) {
-        Some(cases) => account.small_cases.add(&cases.totals()),
+        Some(cases) => {
+            account.small_cases.add(&found.add_to(cases.totals()));
+            if cases.has_drivers() {
+                let text = "single faults for other random choices of the drivers".to_owned();
+                account.leave_out(Topic::Fault, "random choices", text);
+            }
+        }
         None if can_have_small_cases(&engine.subject) => {
             let reason = match demands_large_cases(&engine.subject) {
                 true => "which do not fit the chosen numbers of `operations` and `faults`",

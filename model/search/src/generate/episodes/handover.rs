@@ -1,7 +1,7 @@
 //! Makes a cluster depend on what one node has stored. Otherwise the other nodes hide what it has lost.
 
-use super::links::PEERS_MAX;
 use super::{Walk, takes_down};
+use crate::generate::endings::Ending;
 use crate::generate::faults::shuffled_nodes;
 use crate::generate::simple_faults::{BLACKOUTS, allows_down, hits_any_node, outage};
 use schism_core::fault::{DiskFault, Fault, FaultKind, Target};
@@ -26,24 +26,8 @@ impl<Op: Clone> Walk<'_, Op> {
         if self.can_hand_over() && self.draws.chance(5, 6) {
             self.hand_over();
         } else {
-            self.leave_centre_alone();
+            self.add_ending(Ending::Dependence);
         }
-    }
-
-    /// Ends all outages, and takes each other node away in turn, until the centre can have replaced it.
-    pub(super) fn leave_centre_alone(&mut self) {
-        use FaultKind::{Crashes, Partitions, Pauses, PowerLoss, Stops};
-        self.end_all();
-        for other in shuffled_nodes(self.shape.nodes, &mut self.draws).into_iter().take(PEERS_MAX) {
-            let kind = self.draw_claimed(&[Crashes, Stops, PowerLoss, Partitions, Pauses]);
-            let Some(kind) = kind.filter(|_| other != self.centre) else { continue };
-            // A node that recovers counts as down, which may rule out another outage.
-            self.now = self.now + self.draw_long();
-            self.begin(vec![outage(kind, other.into())]);
-            self.now = self.now + self.timeout * 2;
-            self.end_all();
-        }
-        self.has_recovered = false;
     }
 
     pub(super) fn hand_over(&mut self) {

@@ -3,6 +3,7 @@
 use super::{Walk, spread};
 use crate::case::Case;
 use crate::generate::Stage;
+use crate::generate::endings::Ending;
 use crate::generate::faults::random_node;
 use schism_core::schedule::{Action, Schedule, Step, When};
 use schism_history::seed::Seed;
@@ -74,6 +75,10 @@ impl<Op: Clone> Walk<'_, Op> {
             changes = 0;
         }
         self.walk(changes);
+        if limits.faults.is_none() && self.draws.chance(1, 3) {
+            let possible = Ending::possible(self.shape, self.centre);
+            self.draws.pick(&possible).into_iter().for_each(|ending| self.add_ending(*ending));
+        }
         if let Some(range) = &limits.operations {
             let [least, most] = [range.start(), range.end()]
                 .map(|it| it.saturating_sub(earlier.operations) as usize);

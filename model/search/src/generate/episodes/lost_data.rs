@@ -1,6 +1,7 @@
 //! Lets a node lose stored data, by damage or because it is replaced.
 
 use super::Walk;
+use crate::generate::endings::Ending;
 use crate::generate::faults::random_node;
 use crate::generate::simple_faults::{hits_any_node, outage};
 use schism_core::fault::{DiskFault, Fault, FaultKind, REMOVE_MEMBER};
@@ -38,8 +39,7 @@ impl<Op: Clone> Walk<'_, Op> {
             return self.hand_over_after(true);
         }
         self.begin_loss();
-        self.end_all();
-        self.leave_centre_alone();
+        self.add_ending(Ending::Dependence);
     }
 
     /// Lets the centre lose data. It stays down until the outages end, if the claim allows that.

@@ -2,6 +2,7 @@
 //! deposed, and, if the fault model has these [hazards](Hazard), without a look at the state of the cluster.
 
 use super::{Walk, spread, whole_micros};
+use crate::generate::endings::Ending;
 use crate::generate::faults::random_node;
 use crate::generate::simple_faults::{BLACKOUTS, allows_down, hits_any_node, outage};
 use schism_core::fault::{ActionTraits, Fault, FaultKind, Hazard, LinkFault, OperatorStep};
@@ -78,7 +79,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         self.sometimes_grow();
         self.now = self.now + election * 2;
         if self.draws.chance(1, 4) {
-            self.leave_centre_alone();
+            self.add_ending(Ending::Dependence);
         }
     }
 

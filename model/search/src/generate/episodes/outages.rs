@@ -2,12 +2,12 @@
 
 use super::{Walk, spread, whole_micros};
 use crate::generate::Shape;
-use crate::generate::faults::{FaultPlanner, random_node, shuffled_nodes};
+use crate::generate::faults::{FaultPlanner, random_node, random_pages, shuffled_nodes};
 use crate::generate::simple_faults::{allows_down, hits_any_node};
 use crate::generate::swarm::{restrict, takes_down, usable_kinds};
 use schism_core::dependency::is_dependency_fault;
 use schism_core::fault::{ClockFault, CrashPoint, DiskFault, EffectKind, Fault, FaultKind};
-use schism_core::fault::{KeptData, KeptPages, Target};
+use schism_core::fault::{KeptData, Target};
 use schism_core::schedule::{Action, Anchor, Step, When};
 use schism_history::id::NodeId;
 use schism_history::seed::{Draws, Seed};
@@ -96,20 +96,6 @@ pub(crate) fn set_duration(fault: &mut Fault, time: Duration) -> bool {
         _ => return false,
     }
     true
-}
-
-/// A header is mostly the first page of its file, so the first page often differs from all others.
-fn random_pages(draws: &mut Draws) -> Option<KeptPages> {
-    match draws.weighted(&[3, 2, 1, 1, 3]) {
-        0 => KeptPages::new(0b1, KeptPages::EVERY_MAX),
-        1 => KeptPages::new(0b01, 2),
-        2 => KeptPages::new(0b10, 2),
-        3 => KeptPages::new(!0b1, 8),
-        _ => {
-            let every = draws.between(2, 8) as u8;
-            KeptPages::new(draws.between(1, (1 << every) - 2), every)
-        }
-    }
 }
 
 impl<Op: Clone> Walk<'_, Op> {

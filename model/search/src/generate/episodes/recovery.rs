@@ -1,11 +1,10 @@
 //! Disturbs nodes that have just returned, while they recover and catch up.
 
-use super::{Walk, spread};
+use super::Walk;
 use crate::generate::Stage;
 use crate::generate::faults::{random_node, shuffled_nodes};
-use crate::generate::simple_faults::{BLACKOUTS, hits_any_node, outage};
+use crate::generate::simple_faults::{hits_any_node, outage};
 use schism_core::fault::{CrashPoint, EffectKind, Fault, FaultKind, Target};
-use schism_core::fault::{FileCall, FilePattern, FilePoint};
 use schism_core::schedule::{Action, Anchor, Step, When};
 use schism_history::id::NodeId;
 use schism_history::time::Time;
@@ -15,28 +14,6 @@ use std::time::Duration;
 const ECHOES_MAX: usize = 2;
 
 impl<Op: Clone> Walk<'_, Op> {
-    pub(super) fn can_bounce(&self) -> bool {
-        !self.is_bounded && BLACKOUTS.iter().any(|kind| hits_any_node(self.shape, *kind))
-    }
-
-    /// Restarts nodes faster than messages travel, so that recoveries overlap with each other and with messages of
-    /// earlier lives.
-    pub(super) fn bounce(&mut self) {
-        let has_one_victim = self.draws.chance(1, 3);
-        let most = self.draw_short(self.timeout / 8).max(self.tick * 10);
-        for _ in 0..self.draws.between(2, 8) {
-            let Some(kind) = self.draw_claimed(&BLACKOUTS) else { return };
-            let [writer, other] = [(); 2].map(|()| random_node(self.shape.nodes, &mut self.draws));
-            if self.draws.chance(1, 2) {
-                self.write(self.now, writer);
-            }
-            self.now = self.now + self.draw_within(most);
-            let node = Target::Node(if has_one_victim { self.centre } else { other });
-            self.add_fault(self.now, outage(kind, node.clone()));
-            self.add_fault(self.now, Fault::Restart { node });
-        }
-    }
-
     pub(super) fn can_tear_catch_up(&self) -> bool {
         let kinds = [FaultKind::PowerLoss, FaultKind::Partitions];
         self.stage == Stage::Late
@@ -128,23 +105,6 @@ impl<Op: Clone> Walk<'_, Op> {
             let back = at + self.tick * 40 + self.draw_delay();
             self.add_fault(back, Fault::Restart { node: node.into() });
         }
-    }
-
-    /// A power loss tears records of any size, so with that claim no large value is needed.
-    pub(super) fn can_tear_large_value(&self) -> bool {
-        self.scales.value_size_max > 0
-            && hits_any_node(self.shape, FaultKind::Crashes)
-            && !hits_any_node(self.shape, FaultKind::PowerLoss)
-    }
-
-    /// Sends a value that needs several writes to a file, and lets the centre crash after the first of them.
-    pub(super) fn tear_large_value(&mut self) {
-        let point = FilePoint::new(true, FileCall::Writes, FilePattern::new("*"));
-        self.begin(vec![Fault::AtFile { node: self.centre.into(), point, kept: None }]);
-        let most = u64::from(self.scales.value_size_max);
-        let bytes = spread(&mut self.draws, most / 8, most / 2);
-        self.write_padded(self.now + self.tick, bytes);
-        self.now = self.now + self.tick * 200;
     }
 
     /// The faults that repeat old messages to a node, if the claim allows them.

@@ -1,6 +1,7 @@
 //! Derives the times and amounts of a [`Walk`](super::Walk) from what is known about a system.
 
 use super::{Limits, whole_micros};
+use crate::generate::endings::Pace;
 use crate::generate::timeouts::Timeouts;
 use crate::generate::{CaseSource, CaseStyle, Focus, Routing, Shape};
 use schism_history::time::{Time, micros};
@@ -22,6 +23,8 @@ pub struct Scales {
     pub timeouts: Vec<Duration>,
     /// The time in which a cluster surely finds a leader, if it elects one.
     pub election: Option<Duration>,
+    /// The time in which the periodic work that follows a write is done.
+    pub background: Duration,
     /// The shortest wait. A request takes a few dozen.
     pub tick: Duration,
     /// The time at which steps may begin.
@@ -72,6 +75,7 @@ impl Scales {
             is_cheap,
             timeouts,
             election: failover.filter(|_| focus.holds_elections).map(|time| time * 3 / 2),
+            background: whole_micros(background * 5 / 4),
             tick,
             start: Time::ZERO + known.startup,
             value_size_max: 0,
@@ -80,6 +84,12 @@ impl Scales {
             can_lose_set_up: false,
             limits: Limits::default(),
         }
+    }
+
+    /// The waits of an ending. A cluster that holds elections may need two attempts.
+    pub(crate) fn pace(&self) -> Pace {
+        let recovery = whole_micros(self.election.unwrap_or(self.background));
+        Pace { soon: self.tick * 100, recovery, absence: recovery * 2, background: self.background }
     }
 }
 

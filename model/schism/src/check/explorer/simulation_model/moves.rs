@@ -516,6 +516,7 @@ const fn explain_disk_fault(what: DiskFault) -> &'static str {
         DiskFault::Fails { call: DiskCall::Sync, .. } => "a sync fails, and the node gets an error",
         DiskFault::Fails { kept_percent: 0, .. } => "a write fails, and nothing is written",
         DiskFault::Fails { .. } => "a write fails after a part of it is written",
+        DiskFault::FailsLater { .. } => "a later call fails, and the node gets an error",
         DiskFault::Full { .. } => "each write fails",
         DiskFault::Slow { .. } => "each sync takes longer",
         DiskFault::Lies { .. } => "syncs report success but do nothing",

@@ -19,7 +19,7 @@ const TURNS_MAX: usize = 5;
 const SOON: When = When::After(Duration::from_millis(1));
 
 /// The pass for one case.
-pub struct Ending<'a> {
+pub struct AvailabilityChecks<'a> {
     pub claim: &'a Availability,
     pub shape: &'a Shape,
     /// The role whose faults find the most bugs, if the nodes have one.
@@ -37,9 +37,9 @@ fn ends_outage<Op>(step: &Step<Op>) -> bool {
     matches!(step.action, Action::Fault(Fault::Heal | Fault::Restart { .. } | Fault::Resume { .. }))
 }
 
-impl Ending<'_> {
+impl AvailabilityChecks<'_> {
     /// If the case continues an `earlier` one, the steps that they share stay as they are.
-    pub fn end<Op: Clone + PartialEq>(
+    pub fn add_to<Op: Clone + PartialEq>(
         mut self,
         case: &mut Case<Op>,
         earlier: Option<&Schedule<Op>>,
