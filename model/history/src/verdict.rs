@@ -310,10 +310,17 @@ impl<'a> Name<'a> {
 
     fn extends_test_name_of(self, saved: Name<'_>) -> bool {
         let Some((own, old)) = self.detail.zip(saved.detail) else { return false };
-        let is_part = |level: &str| level.split('#').next().map(str::trim_end) == Some(old);
+        let is_start = |name: &str| {
+            let rest = name.strip_prefix(old).map(str::trim_start);
+            rest.is_some_and(|it| {
+                it.is_empty() || it.starts_with(['#', '[']) || it.starts_with("> ")
+            })
+        };
+        let inner_names =
+            own.match_indices(" > ").map(|(at, separator)| &own[at + separator.len()..]);
         self.property == TESTS
             && self.without_detail() == saved.without_detail()
-            && own.split(" > ").any(is_part)
+            && inner_names.chain([own]).any(is_start)
     }
 }
 
@@ -332,8 +339,8 @@ impl Failure {
             && own.without_scope().matches_unscoped(saved.without_scope())
     }
 
-    /// Whether this is the same test with a longer name. Earlier releases read only one level of nested TAP tests, and
-    /// cut names at `#`.
+    /// Whether this is the same test with a longer name. Earlier releases read only one level of nested TAP tests,
+    /// cut names at `#`, and left out packages, files and parameters.
     #[doc(hidden)]
     #[must_use]
     pub fn extends_test_name_of(&self, saved: &Failure) -> bool {

@@ -11,12 +11,16 @@ mod tap;
 mod tests;
 mod xml_extent;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) use limits::{Limit, OutputEnd};
 
 /// Follows the name of a suite in the full name of a test.
 const SEPARATOR: &str = " > ";
+
+/// Counts as one more failed test, so that a mark for one test does not hide another with the same name.
+const NAMESAKES: &str = "(several tests with one name; to tell them apart, print JUnit XML, as `gotestsum --junitfile` \
+                         and nextest's `junit.path` write it)";
 
 /// A test, as one format reports it.
 struct NamedTest {
@@ -46,6 +50,18 @@ impl NamedTest {
             words.clone().flat_map(|word| [word, " "]).collect(),
             words.rev().flat_map(|word| [word, " "]).collect(),
         ]
+    }
+}
+
+/// Numbers the tests of one report that have the same name, from the second on.
+fn number_namesakes<'a>(tests: impl Iterator<Item = &'a mut NamedTest>) {
+    let mut counts: BTreeMap<String, u32> = BTreeMap::new();
+    for test in tests {
+        let count = counts.entry(test.full_name()).or_default();
+        *count += 1;
+        if *count > 1 {
+            test.name += &format!(" #{count}");
+        }
     }
 }
 
@@ -117,13 +133,15 @@ pub(super) struct SuiteOutput {
 impl SuiteOutput {
     pub(super) fn read(output: &str) -> Result<SuiteOutput, Limit> {
         let junit::Reports { failed, rest, summary, .. } = junit::read(output)?;
-        let [summaries, details] = console::read(&rest);
+        let console::Console { summaries, details, has_namesakes } = console::read(&rest);
+        let has_reports = !failed.is_empty();
         let [_, failed_in_tap] = tap::read(&rest)?;
         let mut tests: Vec<NamedTest> = Vec::new();
         for mut of_format in [failed, failed_in_tap, summaries, details] {
             remove_known(&mut of_format, &tests);
             tests.append(&mut of_format);
         }
+        tests.extend((has_namesakes && !has_reports).then(|| NamedTest::new(NAMESAKES)));
         let names: BTreeSet<String> = tests.iter().map(NamedTest::full_name).collect();
         if names.len() > limits::FAILED_TESTS_MAX {
             return Err(Limit::FailedTests);

@@ -1,8 +1,8 @@
 //! Reads the JUnit XML reports that a test command has printed.
 
-use super::NamedTest;
 use super::limits::{Limit, NameSizes, OUTPUT_MAX};
 use super::xml_extent::{self, Extent};
+use super::{NamedTest, number_namesakes};
 use roxmltree::{Document, Node};
 
 /// The content of the reports in an output.
@@ -35,10 +35,16 @@ pub(super) fn read(mut output: &str) -> Result<Reports, Limit> {
         };
         let declaration = before.rfind("<?xml").filter(|_| before.trim_end().ends_with("?>"));
         reports.rest.push_str(&before[..declaration.unwrap_or(start)]);
-        for case in document.descendants().filter(|node| node.has_tag_name("testcase")) {
-            let test = name_of(case, &mut sizes)?;
+        let cases =
+            Vec::from_iter(document.descendants().filter(|node| node.has_tag_name("testcase")));
+        let tests = cases.iter().map(|case| name_of(*case, &mut sizes));
+        let mut tests = tests.collect::<Result<Vec<NamedTest>, Limit>>()?;
+        number_namesakes(tests.iter_mut());
+        for (case, test) in cases.into_iter().zip(tests) {
             let Some(problem) = problem_of(case) else {
-                let is_skipped = case.children().any(|child| child.has_tag_name("skipped"));
+                // CTest and GoogleTest say in an attribute that a test is disabled.
+                let is_skipped = case.children().any(|child| child.has_tag_name("skipped"))
+                    || matches!(case.attribute("status"), Some("disabled" | "notrun"));
                 reports.passed.extend((!is_skipped).then_some(test));
                 continue;
             };
@@ -74,11 +80,7 @@ fn problem_of<'a, 'input>(case: Node<'a, 'input>) -> Option<Node<'a, 'input>> {
 }
 
 fn name_of(case: Node<'_, '_>, sizes: &mut NameSizes) -> Result<NamedTest, Limit> {
-    let mut name = case.attribute("name").unwrap_or("a test without a name");
-    if name.starts_with("test") && name.ends_with(']') {
-        // The parameters of pytest can be random.
-        name = name.split('[').next().unwrap_or(name);
-    }
+    let name = case.attribute("name").unwrap_or("a test without a name");
     let suites = case.ancestors().filter(|node| node.has_tag_name("testsuite"));
     let outwards = case.attribute("classname").into_iter();
     sizes.add(name)?;

@@ -91,5 +91,5 @@ fn has_results(text: &str) -> bool {
     text.contains("<testsuite")
         || text.contains("<testcase")
         || tap::has_results(text)
-        || console::read(text).iter().any(|tests| !tests.is_empty())
+        || console::read(text).has_failures()
 }

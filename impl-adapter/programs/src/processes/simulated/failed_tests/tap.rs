@@ -2,8 +2,8 @@
 //!
 //! The parsers on crates.io need a whole document. Here, TAP is mixed with other output, and may be cut off.
 
-use super::NamedTest;
 use super::limits::{DEPTH_MAX, Limit, NameSizes};
+use super::{NamedTest, number_namesakes};
 use regex::Regex;
 use std::sync::LazyLock;
 
@@ -23,11 +23,39 @@ pub(super) fn has_results(output: &str) -> bool {
 }
 
 /// A test so far, with the indentation of its outermost suite and its level among the subtests, from 1.
-struct Point {
+struct Point<'a> {
     indentation: usize,
     depth: usize,
     has_failed: bool,
     test: NamedTest,
+    headings: Headings<'a>,
+}
+
+/// The lines that name the points after them, if those are only the assertions of a test.
+#[derive(Clone, Copy, Default)]
+struct Headings<'a> {
+    /// `prove` begins each file with a line such as `t/orders.t ..`.
+    file: Option<&'a str>,
+    /// tape begins each test with a comment, the first one right after the version.
+    test: Option<&'a str>,
+    follows_version: bool,
+}
+
+impl<'a> Headings<'a> {
+    fn read(&mut self, line: &'a str) {
+        let is_version = line.starts_with("TAP version ");
+        let is_expected =
+            std::mem::replace(&mut self.follows_version, is_version) || self.test.is_some();
+        let file =
+            line.split_once(" ..").filter(|(name, _)| name.ends_with(".t") && !name.contains(' '));
+        if is_version {
+            self.test = None;
+        } else if let Some((file, _)) = file {
+            (self.file, self.test) = (Some(file), None);
+        } else if let Some(comment) = line.strip_prefix("# ").filter(|_| is_expected) {
+            self.test = Some(comment).filter(|it| !it.starts_with("Subtest"));
+        }
+    }
 }
 
 /// The tests that have passed, and those that have failed. A test with a directive is in neither list.
@@ -35,9 +63,13 @@ pub(super) fn read(output: &str) -> Result<[Vec<NamedTest>; 2], Limit> {
     static POINT: LazyLock<Regex> =
         LazyLock::new(|| pattern(r"^(not )?ok(?: +([0-9]+))?(?: -)?( .*)?$"));
     static PLAN: LazyLock<Regex> = LazyLock::new(|| pattern(r"^1\.\.([0-9]+)(?: +#.*)?$"));
-    let (mut tests, mut sizes) = (Vec::<Point>::new(), NameSizes::default());
+    let (mut tests, mut sizes) = (Vec::<Point<'_>>::new(), NameSizes::default());
     let (mut planned, mut ended, mut has_bailed_out) = (0_u64, 0, false);
+    let mut headings = Headings::default();
     for (depth, line) in without_diagnostics(output) {
+        if depth == 0 {
+            headings.read(line);
+        }
         has_bailed_out |= line.starts_with("Bail out!");
         if let Some(plan) = PLAN.captures(line).filter(|_| depth == 0) {
             planned = planned.saturating_add(plan[1].parse().unwrap_or(0));
@@ -66,9 +98,16 @@ pub(super) fn read(output: &str) -> Result<[Vec<NamedTest>; 2], Limit> {
         if !tests[first..].iter().any(|subtest| subtest.has_failed) {
             sizes.add(&name)?;
             let (has_failed, test) = (point.get(1).is_some(), NamedTest::new(&name));
-            tests.push(Point { indentation: depth, depth: 1, has_failed, test });
+            tests.push(Point { indentation: depth, depth: 1, has_failed, test, headings });
         }
     }
+    for Point { test, headings, .. } in &mut tests {
+        for heading in [headings.test, headings.file].into_iter().flatten() {
+            sizes.add(heading)?;
+            test.add_outer_suite(heading);
+        }
+    }
+    number_namesakes(tests.iter_mut().map(|point| &mut point.test));
     let mut results = [Vec::new(), Vec::new()];
     for Point { has_failed, test, .. } in tests {
         results[usize::from(has_failed)].push(test);

@@ -20,21 +20,21 @@ fn each_runner_names_only_its_failed_tests() {
     assert_names(&[
         (
             "a.py::test_b PASSED\nFAILED t/a.py::Bank::test_a[7-x] - assert 1",
-            "t/a.py::Bank::test_a",
+            "t/a.py::Bank::test_a[7-x]",
         ),
         (
             "a.py::test_a FAILED [ 50%]\nFAILED a.py::test_a\nERROR b.py::test_b - OSError",
             "a.py::test_a, b.py::test_b",
         ),
         ("SUBFAILED[a b] (i=0) a.py::Bank::test_a - assert 1", "a.py::Bank::test_a"),
-        ("___ Bank.test_a (i=0) ___\n___ test_b[1] ___\n_ _ _ _", "Bank.test_a, test_b"),
+        ("___ Bank.test_a (i=0) ___\n___ test_b[1] ___\n_ _ _ _", "Bank.test_a, test_b[1]"),
         ("___ Bank.test_a ___\nFAILED a.py::Bank::test_a", "a.py::Bank::test_a"),
         ("FAIL: test_a (bank.Bank.test_a)\nFAILED (failures=1)", "test_a (bank.Bank.test_a)"),
         ("There was 1 failure:\n1) pays(org.BankTest)\nFAILURES!!!", "pays(org.BankTest)"),
         ("Failures (1):\n  JUnit Jupiter:BankTest:pays()", "BankTest:pays()"),
         ("[ERROR] org.BankTest.pays -- Time elapsed: 0.1 s <<< FAILURE!", "org.BankTest.pays"),
         ("BankTest > pays() FAILED\n> Task :test FAILED", "BankTest > pays()"),
-        ("FAIL ./a.test.js\n  ● Console\n  ● bank › pays", "bank › pays"),
+        ("FAIL ./a.test.js\n  ● Console\n  ● bank › pays", "a.test.js > bank › pays"),
         ("  ● POST /orders\n  ● POST /orders/1", "POST /orders, POST /orders/1"),
         (" FAIL  a.test.ts > bank > pays", "a.test.ts > bank > pays"),
         ("  ✖ pays (1.2ms)\n✖ bank (2ms)\n✖ failing tests:\n✖ pays (1.2ms)", "pays"),
@@ -47,7 +47,10 @@ fn each_runner_names_only_its_failed_tests() {
 #[test]
 fn go_and_rust_name_each_test_once() {
     assert_names(&[
-        ("--- FAIL: TestA (0.01s)\n    --- FAIL: TestA/put (0.00s)\nFAIL bank 0.1s", "TestA/put"),
+        (
+            "--- FAIL: TestA (0.01s)\n    --- FAIL: TestA/put (0.00s)\nFAIL bank 0.1s",
+            "bank > TestA/put",
+        ),
         (
             "--- FAIL: TestA (0s)\n    --- FAIL: TestA/a/b (0s)\n    --- FAIL: TestA/a/b/c (0s)",
             "TestA/a/b, TestA/a/b/c",
@@ -57,6 +60,47 @@ fn go_and_rust_name_each_test_once() {
         ("test a ... FAILED\ntest src/lib.rs - pay (line 3) ... FAILED", "a, src/lib.rs - pay"),
         ("  FAIL [   0.004s] (1/2) bank tests::a\n    test tests::a ... FAILED", "bank tests::a"),
         ("  SIGSEGV [   0.004s] (1/2) bank tests::a", "bank tests::a"),
+    ]);
+}
+
+#[test]
+fn different_tests_have_different_names() {
+    let cargo = |binary: &str| {
+        format!(
+            "     Running tests/a.rs (target/debug/deps/{binary}-0123456789abcdef)\n\
+             test pays ... FAILED\nfailures:\n    pays\ntest result: FAILED.\n"
+        )
+    };
+    let namesakes = format!("{}, TestA", super::NAMESAKES);
+    assert_names(&[
+        (
+            "--- FAIL: TestA (0s)\nFAIL\tshop/a\t0.1s\n--- FAIL: TestA (0s)\nFAIL\tshop/b\t0.1s",
+            "shop/a > TestA, shop/b > TestA",
+        ),
+        ("panic: boom\nFAIL\tshop/a\t0.1s", "shop/a > (the tests that did not run)"),
+        ("--- FAIL: TestA (0s)\n--- FAIL: TestA (0s)", &namesakes),
+        (&(cargo("bank") + &cargo("shop")), "bank > pays, shop > pays"),
+        (
+            "FAIL a.test.js\n● pays\nFAIL b.test.js (5.1 s)\n● pays",
+            "a.test.js > pays, b.test.js > pays",
+        ),
+        (
+            "FAILED a.py::test_a[eu] - x[1]\nFAILED a.py::test_a[us]",
+            "a.py::test_a[eu], a.py::test_a[us]",
+        ),
+        (
+            "TAP version 13\n# pays\nok 1 equal\n# ships\nok 2 equal\nnot ok 3 equal",
+            "ships > equal #2",
+        ),
+        ("TAP version 13\n# Subtest: a\nnot ok 1 - a\n# a log line\nnot ok 2 - b", "a, b"),
+        ("t/a.t ..\nok 1\nt/b.t ..\nnot ok 1", "t/b.t > test 1"),
+        (
+            "<testsuite><testcase name='a'/><testcase name='a'><error/></testcase></testsuite>",
+            "a #2",
+        ),
+        ("TRY 1 ABRT [ 0.1s] (───) shop a\nTRY 2 FAIL [ 0.1s] (1/1) shop a", "shop a"),
+        ("TRY 1 FAIL [ 0.1s] (───) shop a\nTRY 2 PASS [ 0.1s] (1/1) shop a", ""),
+        ("FAIL [ 0.1s] (1/1) shop a\n    failures:\n        a\n    test result: FAILED.", "shop a"),
     ]);
 }
 
@@ -89,19 +133,19 @@ FAILED a.py::Bank::test_a[1]
         <testcase classname="test" name="later"><skipped/><failure/></testcase>
         </testsuite></testsuite>"#;
     assert_names(&[
-        (pytest, "TestOther, a.Bank > test_a"),
+        (pytest, "TestOther, a.Bank > test_a[1]"),
         (nested, "bank > cards > pays"),
         ("<testsuite name=\"cut\nFAILED a", "a"),
     ]);
     let text = read(pytest).text;
-    assert!(text.starts_with("..F\n") && text.ends_with("a.Bank > test_a - 1 < 2\n"), "{text}");
+    assert!(text.starts_with("..F\n") && text.ends_with("a.Bank > test_a[1] - 1 < 2\n"), "{text}");
 }
 
 #[test]
 fn a_skipped_test_has_neither_passed_nor_failed() {
     let tap = "  ok 1 - a\n  ok 2 - b # SKIP\nok 1 - suite\nnot ok 2 - c\nnot ok 3 - d # TODO";
     let xml = r#"<testsuite name="suite"><testcase name="a"/><testcase name="b"><skipped/></testcase>
-        </testsuite><testsuite><testcase name="c"><failure/></testcase></testsuite>"#;
+        <testcase name="d" status="disabled"/></testsuite><testsuite><testcase name="c"><failure/></testcase></testsuite>"#;
     for (output, expected) in [(tap, "suite, suite > a"), (xml, "suite > a")] {
         let super::ExactResults { passed, failed } =
             super::ExactResults::read(output).expect("it is small");
