@@ -8,6 +8,7 @@ mod compose;
 mod container_keys;
 mod containers;
 mod dependencies;
+mod digests;
 mod document;
 mod errors;
 mod facts;

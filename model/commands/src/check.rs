@@ -515,17 +515,6 @@ impl Serialize for CheckResult<'_> {
         let tally = &checked.tally;
         let [ok, refused, unknown] = tally.operations;
         let faults = FaultKind::ALL.iter().map(|kind| kind.word()).zip(tally.faults);
-        let sabotage = tally.sabotage.iter().map(|result| {
-            json_object! {
-                sabotage: result.sabotage.description(),
-                breaks_a_promise: result.affects_claim,
-                noticed: result.first_failing_case.is_some(),
-                unnoticed: result.is_unnoticed(),
-                nothing_to_break: result.is_not_applicable(),
-                case: result.first_failing_case,
-                cases: result.tried,
-            }
-        });
         let saved = checked.replayed.iter().map(|(file, replayed)| {
             let neighbours = checked.neighbours().iter().find(|(path, _)| path == file);
             json_object! {
@@ -565,7 +554,8 @@ impl Serialize for CheckResult<'_> {
                     cases_unknown: tally.unknown,
                     failures: statistics::failures_json(checked),
                     episodes: statistics::episodes_json(checked),
-                    sabotage: sabotage.collect::<Vec<_>>(),
+                    control: crate::json::control_json(tally.account()),
+                    sabotage: sabotage_json(checked),
                     measures: tally.measures.as_deref().map(measurements_json),
                     coverage: coverage.as_ref().map(|rows| {
                         rows.iter().map(coverage_json).collect::<Vec<_>>()
@@ -582,6 +572,21 @@ impl Serialize for CheckResult<'_> {
                 };
         object.serialize(serializer)
     }
+}
+
+fn sabotage_json(checked: &CheckReport) -> Vec<impl Serialize> {
+    let results = checked.tally.sabotage.iter().map(|result| {
+        json_object! {
+            sabotage: result.sabotage.description(),
+            breaks_a_promise: result.affects_claim,
+            noticed: result.first_failing_case.is_some(),
+            unnoticed: result.is_unnoticed(),
+            nothing_to_break: result.is_not_applicable(),
+            case: result.first_failing_case,
+            cases: result.tried,
+        }
+    });
+    results.collect()
 }
 
 fn libraries_json(libraries: &[schism::behaviour::CodeReach]) -> Option<impl Serialize> {

@@ -194,6 +194,15 @@ pub(crate) fn warnings_json(checked: &schism::check::CheckReport) -> Vec<impl Se
     objects.collect()
 }
 
+pub(crate) fn control_json(account: &Account) -> Option<impl Serialize> {
+    let control = account.control()?;
+    Some(json_object! {
+        result: control.result.word(),
+        cases: control.cases,
+        reason: control.reason.to_owned(),
+    })
+}
+
 pub(crate) fn failures_json(failures: &[Failure]) -> Vec<impl Serialize> {
     failures
         .iter()

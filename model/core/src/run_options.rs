@@ -27,6 +27,8 @@ pub struct RunOptions {
     pub records_machines: bool,
     /// Whether the trace lists the injection points of the run.
     pub lists_points: bool,
+    /// Whether this is a control case: after the last step, the services forget all that they stored since the setup.
+    pub forgets_data: bool,
 }
 
 impl RunOptions {

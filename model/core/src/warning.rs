@@ -42,6 +42,8 @@ pub enum WarningKind {
     StuckFollower,
     /// A cluster without faults keeps electing new leaders.
     UnstableLeader,
+    /// The checks of a target file pass although its services forget what they have stored.
+    WeakChecks,
 }
 
 impl WarningKind {
@@ -63,6 +65,7 @@ impl WarningKind {
         WarningKind::OverlappingChange,
         WarningKind::StuckFollower,
         WarningKind::UnstableLeader,
+        WarningKind::WeakChecks,
     ];
 
     /// Its name in target files, reports and JSON.
@@ -85,6 +88,7 @@ impl WarningKind {
             WarningKind::OverlappingChange => "overlapping-change",
             WarningKind::StuckFollower => "stuck-follower",
             WarningKind::UnstableLeader => "unstable-leader",
+            WarningKind::WeakChecks => "weak-checks",
         }
     }
 

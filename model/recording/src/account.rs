@@ -1,9 +1,11 @@
 //! Counts what a check has asked for, and how much of it happened. A test that never ended breaks no property, so
 //! a pass needs this account besides the verdicts. Runs, workers and shards add theirs up.
 
+mod control;
 mod gaps;
 mod services;
 
+pub use control::{Control, ControlResult, DENIED_CONTROL};
 pub use gaps::Scope;
 pub use services::CLIENTS;
 
@@ -76,10 +78,12 @@ pub enum Topic {
     /// A kind of request that tests send to a service, as in `POST /orders/* at api`. It is completed by a successful
     /// response, incomplete if it gets a server error before any fault, and skipped if it gets another error.
     Request,
+    /// A [result](ControlResult) of control cases. It is completed by each case that has it.
+    Control,
 }
 
 impl Topic {
-    const WORDS: [(Topic, &str); 23] = [
+    const WORDS: [(Topic, &str); 24] = [
         (Topic::Fault, "fault"),
         (Topic::Command, "command"),
         (Topic::Operation, "operation"),
@@ -103,6 +107,7 @@ impl Topic {
         (Topic::Host, "host"),
         (Topic::Reach, "reach"),
         (Topic::Request, "request"),
+        (Topic::Control, "control"),
     ];
 
     /// Its name in JSON.
@@ -382,6 +387,7 @@ impl Account {
             {
                 Some(("warning", note.clone()))
             }
+            (Topic::Detection, _) if name == DENIED_CONTROL => None,
             (Topic::Detection, Entry { completed: 0, note: Some(note), .. }) => {
                 Some(("unchecked", note.clone()))
             }

@@ -11,7 +11,7 @@
 //! Software Testing as Species Discovery", TOSEM 2018).
 
 pub use super::account::UndecidedCase;
-pub use super::account::{Account, Entry, Scope, Topic};
+pub use super::account::{Account, Control, ControlResult, Entry, Scope, Topic};
 pub use crate::injection_point::{LevelCoverage, SmallCaseCoverage};
 use crate::landmark::LandmarkRecorder;
 pub use crate::sighting::{CodeArea, CodeReach};

@@ -67,14 +67,15 @@ fn hide_in_remarks(remarks: &mut Remarks, secrets: &Secrets) {
     let Remarks {
         errors, error_messages, unreadable_answers, doubts, violation, unconverged, notes, warnings, slowed_computation, logs,
         unsettled, programs, exchanges, traffic, own_checks, account, last_activity, missed_claim, availability_notes,
-        check_error,
+        check_error, end_messages,
         // Properties compare these.
         fact_lines: _, groups: _, scrapes: _,
         // These have only numbers, names of threads and Schism's own words.
         output_times: _, has_uncompared_answers: _, checked_warnings: _, suspected_warnings: _, idle: _, stalls: _,
         thread_delays: _, split_writes: _, link_latency: _, exited: _, restarts: _, life_changes: _, sightings: _,
         quiesced_at: _, failing_version: _, has_failed_set_up: _, injection_points: _,
-        evidence_without_faults: _, panic_function: _, repeated_reads: _, system_calls: _,
+        evidence_without_faults: _, panic_function: _, repeated_reads: _, system_calls: _, fault_hits: _,
+        has_forgotten_data: _,
     } = remarks;
     let (mut quotes, mut sentences): (Vec<&mut String>, Vec<&mut String>) = Default::default();
     for (index, error) in errors {
@@ -97,6 +98,7 @@ fn hide_in_remarks(remarks: &mut Remarks, secrets: &Secrets) {
     quotes.extend(logs.iter_mut().map(|(_, text)| text));
     quotes.extend(programs.iter_mut().flat_map(|it| &mut it.settings).map(|(_, text)| text));
     last_activity.output.iter_mut().for_each(|(.., line)| secrets.hide_in_message(line));
+    end_messages.iter_mut().for_each(|message| secrets.hide_in_message(message));
     hide_in_checks(own_checks, secrets);
     for (topic, note) in account.notes_mut() {
         let is_quote = [Topic::Action, Topic::Error].contains(&topic);

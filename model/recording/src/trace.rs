@@ -99,6 +99,15 @@ pub struct Remarks {
     /// The number of system calls of watched programs, their clients and their tests, after the setup.
     #[doc(hidden)]
     pub system_calls: u64,
+    /// The last message of each process that has ended with an error, but has not failed the run. It may be empty.
+    #[doc(hidden)]
+    pub end_messages: Vec<String>,
+    /// The faults that took effect, if the target has several roles or has actions.
+    #[doc(hidden)]
+    pub fault_hits: BTreeSet<FaultHit>,
+    /// Whether the services have forgotten their data; see `RunOptions::forgets_data`.
+    #[doc(hidden)]
+    pub has_forgotten_data: bool,
     /// Reasons why the run cannot count as a pass. A failure still counts.
     pub doubts: Vec<String>,
     /// A failure that the runner saw itself, such as an exit that no step caused.
@@ -251,6 +260,14 @@ pub const JUDGE_PROPERTY: &str = "judge";
 /// The property that a failed test command breaks.
 pub const TEST_PROPERTY: &str = "tests";
 
+/// A fault, with the part of the system that it hits.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct FaultHit {
+    pub kind: schism_core::fault::FaultKind,
+    /// The name of its action, or else the roles of its nodes. Empty if it can hit any role.
+    pub targets: BTreeSet<String>,
+}
+
 /// The results of the assertions and the test commands of one run.
 #[derive(Clone, Default, Debug)]
 pub struct OwnChecks {
@@ -266,6 +283,10 @@ pub struct OwnChecks {
     pub failed_tests: Vec<String>,
     /// The tests in TAP or JUnit XML that have passed, or that have made their command fail.
     pub decided_tests: BTreeSet<String>,
+    /// The kinds of request that tests have sent before the last fault, each with whether one had succeeded by then.
+    pub early_requests: std::collections::BTreeMap<String, bool>,
+    /// Whether such a request has made a service write a file or call another service.
+    pub has_early_effect: bool,
 }
 
 impl OwnChecks {

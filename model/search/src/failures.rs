@@ -2,7 +2,7 @@
 
 use super::case::{Case, Parent};
 use super::feedback::EpisodeCounts;
-use super::identity::Identity;
+use super::identity::{FaultKinds, Identity};
 use super::scheduler::Slot;
 use schism_core::schedule::Schedule;
 use schism_history::verdict::Failure;
@@ -70,6 +70,10 @@ pub struct DistinctFailure {
     pub identity: Option<Identity>,
     /// Whether its mark [predates identities](crate::saved_failure::SavedFailure::marks_by_name).
     pub is_marked_by_name: bool,
+    /// The faults of its mark, if that [covers other roles and actions](crate::saved_failure::SavedFailure::marks_any_target).
+    pub marked_faults: Option<FaultKinds>,
+    /// Whether it covers a case whose faults hit other targets than those.
+    pub has_other_targets: bool,
 }
 
 impl DistinctFailure {
@@ -85,6 +89,8 @@ impl DistinctFailure {
             case_files: Vec::new(),
             identity: None,
             is_marked_by_name: false,
+            marked_faults: None,
+            has_other_targets: false,
         }
     }
 
@@ -169,6 +175,8 @@ impl<Op: Clone> Failures<Op> {
     pub fn add(&mut self, run: &Identity, (position, slot): (u64, Slot), case: &Case<Op>) {
         let entry = self.entry(run);
         entry.summary.cases += u64::from(slot != Slot::Trial);
+        let marked = entry.summary.marked_faults.as_ref();
+        entry.summary.has_other_targets |= marked.is_some_and(|it| !it.occur_in(&run.faults));
         if position < entry.position {
             entry.set_first_case(position, KeptCase::new(run, slot, case));
         }

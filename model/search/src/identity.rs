@@ -3,12 +3,13 @@
 //!
 //! The name of a failure holds all that must stay the same during shrinking. An identity adds what may change then.
 
-use schism_core::fault::FaultKind;
+use schism_core::fault::{Fault, FaultKind, Nemesis, Target};
 use schism_core::node::Node;
 use schism_core::schedule::{Action, Schedule};
+use schism_history::id::NodeId;
 use schism_history::seed::Seed;
 use schism_history::verdict::{Failure, Violation, message_pattern};
-use schism_recording::trace::{MessageFault, TEST_PROPERTY, Trace};
+use schism_recording::trace::{FaultHit, MessageFault, StepRecord, TEST_PROPERTY, Trace};
 use std::collections::BTreeSet;
 
 /// A node sees each of these only as a message that is late or missing, so one bug usually follows any of them.
@@ -24,9 +25,52 @@ const TIMING_FAULTS: [FaultKind; 9] = [
     FaultKind::Hurry,
 ];
 
-/// The kinds of fault in a run or a schedule. If that was shrunk, its failure needs them all.
+/// Whether a fault of the kind `present` can have the same effect as one that is `needed`.
+fn can_replace(present: FaultKind, needed: FaultKind) -> bool {
+    present == needed
+        || (present, needed) == (FaultKind::PowerLoss, FaultKind::Crashes)
+        || (TIMING_FAULTS.contains(&present) && TIMING_FAULTS.contains(&needed))
+}
+
+/// The action of a fault, or else the roles of its nodes if there are several roles. `node` is the one that it has hit.
+fn hit_of(fault: &Fault, claim: &Nemesis, node: Option<NodeId>) -> Option<FaultHit> {
+    let kind = fault.kind()?;
+    if let Fault::Act { name, .. } = fault {
+        return Some(FaultHit { kind, targets: [format!("the action {name}")].into() });
+    }
+    let named = &claim.named_nodes;
+    let nodes_of = |target: &Target| match target {
+        Target::Node(node) => vec![*node],
+        Target::Role(name) => claim.nodes_called(name),
+    };
+    let nodes = fault.targets().into_iter().flat_map(nodes_of).chain(node);
+    let roles = nodes.filter_map(|node| Some(named.get(node.index())?.role.clone()));
+    let has_roles = named.iter().any(|it| it.role != named[0].role);
+    Some(FaultHit { kind, targets: roles.filter(|_| has_roles).collect() })
+}
+
+/// Nothing tells hits apart if none has a target.
+fn unless_untargeted(hits: impl Iterator<Item = FaultHit>) -> BTreeSet<FaultHit> {
+    let hits: BTreeSet<FaultHit> = hits.collect();
+    if hits.iter().all(|hit| hit.targets.is_empty()) { BTreeSet::new() } else { hits }
+}
+
+/// The value of [`Remarks::fault_hits`](schism_recording::trace::Remarks::fault_hits) for a run of a schedule.
+pub fn fault_hits<Op>(schedule: &Schedule<Op>, records: &[StepRecord]) -> BTreeSet<FaultHit> {
+    let effective = schedule.steps.iter().zip(records).filter(|(_, record)| record.took_effect);
+    unless_untargeted(effective.filter_map(|(step, record)| match &step.action {
+        Action::Fault(fault) => hit_of(fault, &schedule.claim, record.node),
+        _ => None,
+    }))
+}
+
+/// The kinds of fault in a run or a schedule, and what they hit. If that was shrunk, its failure needs them all.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
-pub struct FaultKinds(BTreeSet<FaultKind>);
+pub struct FaultKinds {
+    kinds: BTreeSet<FaultKind>,
+    /// A kind without an entry can hit anything.
+    hits: BTreeSet<FaultHit>,
+}
 
 impl FaultKinds {
     /// The kinds that took effect in a run, including its random noise.
@@ -40,55 +84,82 @@ impl FaultKinds {
             MessageFault::Reordered => FaultKind::Overtaking,
             _ => FaultKind::Delays,
         });
-        FaultKinds(of_steps.chain(of_noise).collect())
+        let kinds = of_steps.chain(of_noise).collect();
+        FaultKinds { kinds, hits: trace.remarks.fault_hits.clone() }
     }
 
     /// The kinds that the steps of a schedule name.
     pub fn of_schedule<Op>(schedule: &Schedule<Op>) -> FaultKinds {
-        let kinds = schedule.steps.iter().filter_map(|step| {
-            if let Action::Fault(fault) = &step.action { fault.kind() } else { None }
+        let faults = schedule.steps.iter().filter_map(|step| match &step.action {
+            Action::Fault(fault) => Some(fault),
+            _ => None,
         });
-        FaultKinds(kinds.collect())
+        FaultKinds {
+            kinds: faults.clone().filter_map(Fault::kind).collect(),
+            hits: unless_untargeted(faults.filter_map(|it| hit_of(it, &schedule.claim, None))),
+        }
     }
 
     /// The inverse of [`FaultKinds::words`]. Unknown words are left out.
     #[must_use]
     pub fn from_words(words: &[String]) -> FaultKinds {
         let is_named = |kind: &FaultKind| words.iter().any(|word| word == kind.word());
-        FaultKinds(FaultKind::ALL.into_iter().filter(is_named).collect())
+        let kinds = FaultKind::ALL.into_iter().filter(is_named).collect();
+        FaultKinds { kinds, hits: BTreeSet::new() }
+    }
+
+    /// The same kinds with these hits.
+    #[must_use]
+    pub fn with_hits(self, hits: impl IntoIterator<Item = FaultHit>) -> FaultKinds {
+        FaultKinds { hits: hits.into_iter().collect(), ..self }
+    }
+
+    /// Empty if no fault has a role or an action.
+    #[must_use]
+    pub const fn hits(&self) -> &BTreeSet<FaultHit> {
+        &self.hits
     }
 
     /// The kinds as a fault model spells them.
     #[must_use]
     pub fn words(&self) -> Vec<&'static str> {
-        self.0.iter().map(|kind| kind.word()).collect()
+        self.kinds.iter().map(|kind| kind.word()).collect()
     }
 
     /// Whether a mark of format 7 or earlier with these kinds covers a `run`. Those releases asked only for any fault.
     /// A power loss is the exception: shrinking replaces it by a crash if that suffices, so its bug needs it.
     #[must_use]
     pub fn occur_roughly_in(&self, run: &FaultKinds) -> bool {
-        let has_power_loss = |kinds: &FaultKinds| kinds.0.contains(&FaultKind::PowerLoss);
-        (self.0.is_empty() || !run.0.is_empty()) && (!has_power_loss(self) || has_power_loss(run))
+        let has_power_loss = |kinds: &FaultKinds| kinds.kinds.contains(&FaultKind::PowerLoss);
+        (self.kinds.is_empty() || !run.kinds.is_empty())
+            && (!has_power_loss(self) || has_power_loss(run))
     }
 
-    /// Whether each of these kinds, or one that can have the same effect, is among those of a `run`.
+    /// Whether each of these faults, or one that can have the same effect on the same target, is among those of a `run`.
     #[must_use]
     pub fn occur_in(&self, run: &FaultKinds) -> bool {
-        let can_replace = |present: FaultKind, needed: FaultKind| {
-            present == needed
-                || (present, needed) == (FaultKind::PowerLoss, FaultKind::Crashes)
-                || (TIMING_FAULTS.contains(&present) && TIMING_FAULTS.contains(&needed))
+        let occurs = |kind: FaultKind, targets: &BTreeSet<String>| {
+            let is_same = |hit: &FaultHit| {
+                hit.targets.is_empty() || targets.is_empty() || !hit.targets.is_disjoint(targets)
+            };
+            run.kinds.iter().filter(|present| can_replace(**present, kind)).any(|present| {
+                let mut hits = run.hits.iter().filter(|hit| hit.kind == *present).peekable();
+                hits.peek().is_none() || hits.any(is_same)
+            })
         };
-        self.0.iter().all(|needed| run.0.iter().any(|present| can_replace(*present, *needed)))
+        self.kinds.iter().all(|kind| occurs(*kind, &BTreeSet::new()))
+            && self.hits.iter().all(|hit| occurs(hit.kind, &hit.targets))
     }
 }
 
 impl std::fmt::Display for FaultKinds {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let targets = BTreeSet::from_iter(self.hits.iter().flat_map(|hit| &hit.targets));
+        let targets = Vec::from_iter(targets.into_iter().map(String::as_str)).join(", ");
         match &self.words()[..] {
             [] => f.write_str("no fault"),
-            words => write!(f, "`{}`", words.join(" ")),
+            words if targets.is_empty() => write!(f, "`{}`", words.join(" ")),
+            words => write!(f, "`{}` ({targets})", words.join(" ")),
         }
     }
 }
@@ -191,6 +262,26 @@ mod tests {
             ("crashes partitions", "crashes", false),
         ] {
             assert_eq!(kinds(needed).occur_in(&kinds(present)), expected, "{needed}; {present}");
+        }
+    }
+
+    #[test]
+    fn a_needed_fault_must_hit_the_same_role_or_be_the_same_action() {
+        let faults = |word: &str, targets: &[&str]| {
+            let kind = FaultKind::ALL.into_iter().find(|it| it.word() == word).expect("it exists");
+            let targets = targets.iter().map(|it| (*it).to_owned()).collect();
+            kinds(word).with_hits([FaultHit { kind, targets }])
+        };
+        for (needed, present, expected) in [
+            (faults("crashes", &["billing"]), faults("crashes", &["desk"]), false),
+            (faults("crashes", &["billing"]), faults("power-loss", &["billing"]), true),
+            (faults("crashes", &["billing"]), faults("crashes", &[]), true),
+            (faults("crashes", &["billing"]), kinds("crashes"), true),
+            (kinds("crashes"), faults("crashes", &["desk"]), true),
+            (faults("partitions", &["billing", "desk"]), faults("pauses", &["desk"]), true),
+            (faults("partitions", &["billing", "desk"]), faults("pauses", &["mail"]), false),
+        ] {
+            assert_eq!(needed.occur_in(&present), expected, "{needed}; {present}");
         }
     }
 

@@ -234,6 +234,29 @@ impl<N: Node> Run<'_, '_, N> {
         self.0.go_down(id, DownCause::Exit);
         self.0.start_later(id, delay);
     }
+
+    /// Keeps the files of all nodes for [`Run::revert`].
+    pub fn save_files(&mut self) {
+        self.0.processes.iter_mut().for_each(|it| it.io.stored_files.save_snapshot());
+    }
+
+    /// Reboots running nodes with the files that [`Run::save_files`] has kept, or with those of their last start. All
+    /// go down before the first one starts, so that none can restore the data of another.
+    pub fn revert(&mut self, nodes: &[NodeId]) {
+        for id in nodes {
+            self.begin_event();
+            self.0.go_down(*id, DownCause::Crash);
+            let io = &mut self.0.process(*id).io;
+            io.stored_files.restore_snapshot();
+            io.host.reboots += 1;
+        }
+        for id in nodes {
+            if self.0.end.is_none() {
+                self.begin_event();
+                self.0.start(*id, None);
+            }
+        }
+    }
 }
 
 impl<N: Node> Simulator<'_, N> {

@@ -10,6 +10,7 @@ use tokio::net::TcpStream;
 const TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Sends a request and follows redirects. Returns `None` if the outcome is unknown. Only a read returns a value.
+/// The variable `PREFIX` precedes each request, so that it looks like another protocol.
 pub async fn send(address: &str, request: Request) -> Option<Response> {
     tokio::time::timeout(TIMEOUT, exchange(address.to_owned(), request)).await.ok()?
 }
@@ -21,19 +22,20 @@ async fn exchange(mut address: String, Request(key, access): Request) -> Option<
         Access::Add(amount) => format!("INCRBY k{key} {amount}"),
     };
     let words = Vec::from_iter(command.split(' ').map(|it| format!("${}\r\n{it}\r\n", it.len())));
+    let prefix = std::env::var("PREFIX").unwrap_or_default();
     loop {
         let Ok(mut stream) = TcpStream::connect(&address).await else {
             return Some(Response::Refused);
         };
         stream
-            .write_all(format!("*{}\r\n{}", words.len(), words.concat()).as_bytes())
+            .write_all(format!("{prefix}*{}\r\n{}", words.len(), words.concat()).as_bytes())
             .await
             .ok()?;
         let mut lines = BufReader::new(stream).lines();
         let line = lines.next_line().await.ok()??;
         if let Some(primary) = line.strip_prefix("-MOVED 0 ") {
             primary.clone_into(&mut address);
-        } else if line.starts_with('-') {
+        } else if line.starts_with('-') || line.starts_with("+ERROR") {
             return Some(Response::Refused);
         } else if access != Access::Read || line == "$-1" {
             return Some(Response::Value(None));

@@ -77,6 +77,8 @@ pub enum Switch {
     SanitizerReports,
     /// A restarted replica logs that its data is corrupt, and goes on.
     LogsCorruption,
+    /// Likewise, but a child process logs that, and its standard error is a file.
+    LogsCorruptionToFile,
     /// A replica crashes a second after its first restart, and a supervisor starts it again.
     CrashesOnce,
     /// A background thread of a restarted replica polls for 3 s.

@@ -124,6 +124,9 @@ fn misbehave(replica: &Replica) -> Result<()> {
     if replica.has_after_restart(Switch::LogsCorruption) {
         writeln!(log, "checksum mismatch in segment 7")?;
     }
+    if replica.has_after_restart(Switch::LogsCorruptionToFile) {
+        run("exec 2>>errors.log; echo checksum mismatch in segment 7 >&2")?;
+    }
     if replica.has_after_restart(Switch::Spins) {
         let began = Instant::now();
         std::thread::spawn(move || {
@@ -207,7 +210,8 @@ async fn serve_client(
     let mut lines = BufReader::new(stream).lines();
     let (client, mut responses) = unbounded_channel();
     loop {
-        let count: usize = lines.next_line().await.ok()??.strip_prefix('*')?.parse().ok()?;
+        // A client may put its `PREFIX` before a request.
+        let count: usize = lines.next_line().await.ok()??.rsplit_once('*')?.1.parse().ok()?;
         let mut words = Vec::new();
         for _ in 0..count {
             let _length = lines.next_line().await.ok()??;

@@ -39,15 +39,15 @@ pub use debug_options::DebugOptions;
 pub use image::{ImageFile, ImageRoot, Listing, follow_links};
 pub use linux::{
     IS_SUPPORTED, Machine, Probes, ProgramCode, Recording, adopt_used_files, describe_used_files,
-    find_difference, guest, used_files, with_cold_starts,
+    find_difference, guest, setup_files, used_files, with_cold_starts,
 };
 
 pub use packet::{Header, Packet, SegmentKind, address_of, node_at};
 pub use ports::{PORT_OWNERS, server_ports};
 pub use protocol::{
     Boot, Clocks, Command, Conditions, DiskFaults, Ending, EndlessLoop, ErrorExit, FileEffect,
-    Hits, Input, Job, JobExit, JobId, JobKind, Limits, Nanoseconds, Output, ProcessRole, Step,
-    Stream, Usage, exhausts_computer,
+    Hits, Input, Job, JobExit, JobId, JobKind, Limits, Nanoseconds, Output, OutputKind,
+    ProcessRole, Step, Stream, Usage, exhausts_computer,
 };
 pub use stack::{Crash, Frame, Stack, crash_signal_name, describe_frames, own_functions};
 pub use survivors::Survivors;

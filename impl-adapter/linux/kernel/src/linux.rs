@@ -83,7 +83,7 @@ pub use machine::Machine;
 pub use program_code::{Probes, ProgramCode};
 pub use recording::Recording;
 pub(crate) use symbols::name_calls;
-pub use used_files::{adopt_used_files, describe_used_files, used_files};
+pub use used_files::{adopt_used_files, describe_used_files, setup_files, used_files};
 
 use crate::{Boot, Clocks, Ending, EndlessLoop, Input, Nanoseconds, Output, Step, Stream};
 use schism_linux_trap::{Errno, Memory, Runner};

@@ -317,8 +317,8 @@ pub enum Output {
     Crashed(Box<crate::Crash>),
     /// A process of the node has ended with an error, but has not crashed.
     ErrorExit(Box<ErrorExit>),
-    /// Text that a process of the node has written to a file: its standard error, or the log of a sanitizer.
-    Diagnostics(#[serde(with = "serde_bytes")] Vec<u8>),
+    /// Text that a process of the node has printed to a file or a pipe, or written to the log of a sanitizer.
+    Diagnostics(OutputKind, #[serde(with = "serde_bytes")] Vec<u8>),
     /// A program waits for [`Input::Read`].
     NeedsInput,
     /// A message from the test's code in the machine.
@@ -474,6 +474,17 @@ impl Ending {
             Ending::Signal(signal) => !Ending::REQUESTS.contains(&signal),
         }
     }
+}
+
+/// The likely nature of the text of [`Output::Diagnostics`].
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub enum OutputKind {
+    /// Standard error in a file.
+    Errors,
+    /// Standard error in a pipe, whose reader may handle an exception; or the standard output of a server.
+    Log,
+    /// Any other standard output, or a file that is named after its process. It may be data.
+    Other,
 }
 
 /// The part that a process has in its node.

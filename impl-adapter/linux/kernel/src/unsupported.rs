@@ -156,6 +156,12 @@ pub fn used_files() -> Vec<(std::path::PathBuf, bool)> {
     Vec::new()
 }
 
+/// Lists no files.
+#[must_use]
+pub fn setup_files() -> std::collections::BTreeSet<std::path::PathBuf> {
+    std::collections::BTreeSet::new()
+}
+
 /// Describes no files.
 #[must_use]
 pub fn describe_used_files() -> Vec<u8> {

@@ -69,6 +69,11 @@ pub trait Program<N: Node> {
         panic_any(RemotePanic { message, location: defect.place })
     }
 
+    /// Whether the user expects a program to end like this while its node goes on.
+    fn expects_end(&self, _program: &str, _ending: Ending) -> bool {
+        false
+    }
+
     /// Handles a process that has ended with an error, if that does not end the node, or if the node is being stopped.
     /// No disk error and no limit explains it. By default, it is a warning.
     fn note_error_exit(&mut self, exit: ErrorExit, io: &mut Io<N>) {
@@ -398,6 +403,13 @@ impl NodeMachine {
             );
         }
         step.ending = program.ending(&step);
+        if step.ending.is_none() {
+            step.outputs.retain(|output| match output {
+                Output::Crashed(it) => !program.expects_end(&it.program, Ending::Signal(it.signal)),
+                Output::ErrorExit(it) => !program.expects_end(&it.program, it.ending),
+                _ => true,
+            });
+        }
         self.conclude_event(step, (now, starts_program), program, io);
     }
 

@@ -152,7 +152,7 @@ impl Report {
         (stacks, quoted)
     }
 
-    pub(crate) fn into_defect(self) -> Defect {
+    pub(crate) fn to_defect(&self) -> Defect {
         let (stacks, lines) = self.read_stacks();
         let mut functions = stacks.iter().map(|stack| own_functions(stack));
         let place = if self.kind == "data race" {

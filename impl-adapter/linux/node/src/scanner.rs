@@ -8,8 +8,9 @@ use crate::sanitizers::{Report, read_undefined_behaviour};
 use schism::NodeId;
 use schism::explain::line_start;
 use schism::warning::Warning;
-use schism_linux_kernel::{Output, Step, Stream};
+use schism_linux_kernel::{Output, OutputKind, Step, Stream};
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 type LineFilter = dyn Fn(&str) -> bool + Send + Sync + std::panic::RefUnwindSafe;
 
@@ -20,11 +21,13 @@ pub struct OutputScanner {
     /// The bytes since the last line feed.
     unfinished: Vec<u8>,
     report: Option<Report>,
+    /// Whether that report has grown since [`OutputScanner::take_open_report`].
+    has_new_lines: bool,
     /// The first defect that has not been taken.
     defect: Option<Defect>,
     exceptions: Exceptions,
     /// Reads [`Output::Diagnostics`], whose lines must not mix with the printed ones.
-    files: Option<Box<OutputScanner>>,
+    files: BTreeMap<OutputKind, OutputScanner>,
 }
 
 impl OutputScanner {
@@ -54,6 +57,7 @@ impl OutputScanner {
         let line =
             if line.contains('\x1b') { without_colours(line).into() } else { Cow::from(line) };
         let start = line_start(&line);
+        self.has_new_lines = true;
         if let Some(report) = &mut self.report {
             if report.read(start) {
                 self.end_report();
@@ -74,7 +78,7 @@ impl OutputScanner {
 
     fn end_report(&mut self) {
         if let Some(report) = self.report.take() {
-            self.defect.get_or_insert(report.into_defect());
+            self.defect.get_or_insert(report.to_defect());
         }
     }
 
@@ -82,7 +86,7 @@ impl OutputScanner {
     pub fn finish(&mut self) {
         self.read(b"\n");
         self.end_report();
-        self.files.iter_mut().for_each(|files| files.finish());
+        self.files.values_mut().for_each(OutputScanner::finish);
     }
 
     /// Returns the first report or fatal line since the last call.
@@ -92,13 +96,39 @@ impl OutputScanner {
 
     /// Returns the first report in a file since the last call.
     pub(crate) fn take_defect_in_file(&mut self) -> Option<Defect> {
-        Some(Defect { is_from_file: true, ..self.files.as_mut()?.take_defect()? })
+        let defects =
+            Vec::from_iter(self.files.values_mut().filter_map(OutputScanner::take_defect));
+        Some(Defect { is_from_file: true, ..defects.into_iter().next()? })
+    }
+
+    /// Returns a report that has begun or grown since the last call. It may never get a last line.
+    pub fn take_open_report(&mut self) -> Option<Defect> {
+        let has_grown = std::mem::take(&mut self.has_new_lines);
+        let own = self.report.as_ref().filter(|_| has_grown).map(Report::to_defect);
+        own.or_else(|| self.files.values_mut().find_map(OutputScanner::take_open_report))
+    }
+
+    /// Whether the patterns for fatal lines have seen any output in a file or a pipe.
+    #[must_use]
+    pub fn has_redirected_log(&self) -> bool {
+        self.files.keys().any(|kind| *kind != OutputKind::Other)
+    }
+
+    fn read_redirected(&mut self, kind: OutputKind, bytes: &[u8]) {
+        // A script can write a configuration file whose text a pattern matches.
+        let is_fatal = self.is_fatal.clone().filter(|_| kind != OutputKind::Other);
+        let new = || OutputScanner { is_fatal, ..OutputScanner::default() };
+        self.files.entry(kind).or_insert_with(new).read(bytes);
     }
 
     /// Returns the uncaught exceptions since the last call.
     pub fn take_warnings(&mut self, node: NodeId) -> Vec<Warning> {
         let mut warnings = self.exceptions.take(node);
-        warnings.extend(self.files.iter_mut().flat_map(|files| files.take_warnings(node)));
+        for (kind, file) in &mut self.files {
+            warnings.extend(
+                file.take_warnings(node).into_iter().filter(|_| *kind == OutputKind::Errors),
+            );
+        }
         warnings
     }
 
@@ -109,7 +139,7 @@ impl OutputScanner {
             match output {
                 Output::Log(line) => self.read_line(line),
                 Output::Printed(Stream::Error, bytes) => self.read(bytes),
-                Output::Diagnostics(bytes) => self.files.get_or_insert_default().read(bytes),
+                Output::Diagnostics(kind, bytes) => self.read_redirected(*kind, bytes),
                 Output::Crashed(crash) if first.is_none() => first = Defect::of_crash(crash),
                 _ => {}
             }

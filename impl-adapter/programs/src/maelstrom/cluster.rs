@@ -450,7 +450,11 @@ impl MaelstromCluster {
         let caveats = self.state.recorder.end_watch(now);
         self.defects.scan(&mut self.state, |_| true)?;
         let mut trace = self.state.into_trace();
-        self.defects.record(|node| [node.to_string(), String::new()], &mut trace.remarks);
+        self.defects.record(
+            |node| [node.to_string(), String::new()],
+            trace.ended.time,
+            &mut trace.remarks,
+        );
         trace.remarks.logs = logs;
         self.exchange.get_mut().complete(&mut trace, caveats);
         Ok(trace)

@@ -12,7 +12,7 @@ use schism::verdict::message_pattern;
 use schism::warning::{Warning, WarningKind};
 use schism::{NodeId, Time};
 use schism_linux_node::{Defect, has_exception_banner};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A quoted line has at most this number of characters.
 const QUOTE_MAX: usize = 200;
@@ -27,9 +27,7 @@ pub(crate) enum Situation<'a> {
     /// A step was stopping the node.
     Stop,
     /// The node goes on without this program.
-    Worker(&'a str),
-    /// Like a worker, but its status may be routine.
-    Helper(&'a str),
+    Child(&'a str),
 }
 
 /// The events before an end that could explain it.
@@ -98,7 +96,7 @@ impl AbnormalEnd<'_> {
         let status = self.status;
         let event = match (self.situation, self.crash) {
             (_, Some(crash)) => crash.summary.clone(),
-            (Some(Situation::Worker(program) | Situation::Helper(program)), _) => {
+            (Some(Situation::Child(program)), _) => {
                 format!("has a process `{program}` that ended ({status})")
             }
             (Some(Situation::Stop), _) => format!("ended ({status}) while it was being stopped"),
@@ -121,6 +119,8 @@ pub(crate) struct AbnormalEnds {
     warnings: Vec<Warning>,
     /// For each node and kind of event, an open question and its first example.
     doubts: BTreeMap<(NodeId, String), (&'static str, String)>,
+    /// See [`Remarks::end_messages`].
+    messages: BTreeSet<String>,
 }
 
 impl AbnormalEnds {
@@ -129,6 +129,11 @@ impl AbnormalEnds {
             Some(crash) => crash.cause.clone(),
             None => cause_of_end(end.printed, end.status),
         };
+        let is_child = matches!(end.situation, Some(Situation::Child(_)));
+        // A silent child says nothing about a saved exit of its node.
+        if end.disturbance != Disturbance::SetUp && !(is_child && message.is_empty()) {
+            self.messages.insert(message.clone());
+        }
         // The function of a backtrace follows the message.
         let (event, text) = end.describe(message.split(" | ").next().unwrap_or_default());
         if let Some(kind) = end.warning_kind() {
@@ -145,10 +150,12 @@ impl AbnormalEnds {
             return;
         }
         let question = match end.disturbance {
-            Disturbance::SetUp => return,
-            _ if matches!(end.situation, Some(Situation::Helper(_))) => return,
+            // A pass counts the restarts.
+            Disturbance::SetUp if !is_child => return,
             Disturbance::Damage => "the link between damaged files and this exit",
-            Disturbance::None | Disturbance::Faults => "the reason for this exit",
+            Disturbance::None | Disturbance::SetUp | Disturbance::Faults => {
+                "the reason for this exit"
+            }
         };
         let kind = format!("{question}: {}", end.crash.map_or(&event, |crash| &crash.place));
         self.doubts.entry((end.node, kind)).or_insert((question, text));
@@ -157,6 +164,7 @@ impl AbnormalEnds {
     /// Adds the ends to the record of the run. `names` returns the name of a node, and that of its role.
     pub(crate) fn record(&self, names: impl Fn(NodeId) -> [String; 2], remarks: &mut Remarks) {
         remarks.warnings.extend_from_slice(&self.warnings);
+        remarks.end_messages.extend(self.messages.iter().cloned());
         for ((node, kind), (question, text)) in &self.doubts {
             let [name, role] = names(*node);
             let (key, sentence) = (format!("{kind} {role}"), format!("{question}: {name} {text}"));

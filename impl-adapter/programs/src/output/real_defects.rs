@@ -120,10 +120,22 @@ impl RealDefects {
         self.scan(state, |_| false)
     }
 
-    /// Adds the warnings to the record of the run, and what it could not show. For `names`, see [`AbnormalEnds::record`].
-    pub(crate) fn record(&mut self, names: impl Fn(NodeId) -> [String; 2], remarks: &mut Remarks) {
+    /// Adds the warnings to the record of a run, a report without a last line, and what the run could not show.
+    /// For `names`, see [`AbnormalEnds::record`].
+    pub(crate) fn record(
+        &mut self,
+        names: impl Fn(NodeId) -> [String; 2],
+        end: Time,
+        remarks: &mut Remarks,
+    ) {
         self.abnormal_ends.record(names, remarks);
         remarks.warnings.append(&mut self.warnings);
+        for (node, life) in &mut self.lives {
+            if let Some(defect) = life.scanner.take_open_report() {
+                let text = crate::printable(&defect.describe(*node));
+                remarks.violation.get_or_insert(defect.violation(*node, end, text));
+            }
+        }
         let text = "crashes of child processes, which only virtual time can see";
         remarks.account.leave_out(Topic::Property, "crashes of children", text.to_owned());
     }

@@ -20,10 +20,11 @@ pub(super) use evidence::Judging;
 pub(super) use message::Side;
 
 use delivery::{Calls, Delivery, PENDING_MAX};
-use evidence::TestRequests;
+use evidence::{Response, TestRequests};
 use message::{Message, Part};
 use schism::behaviour::{Account, Entry, Topic};
 use schism::simulator::{Passage, PassageStage};
+use schism::trace::OwnChecks;
 use schism::traffic::{CLIENTS, Call, LOGIN, TrafficRecord};
 use schism::{NodeId, Time};
 use schism_linux_kernel::{Header, JobId, Output, Packet, SegmentKind};
@@ -43,20 +44,15 @@ struct Connection {
     /// `false` for the probes of the operator.
     is_counted: bool,
     conversation: Conversation,
-    /// The requests without a response, by their numbers.
-    pending: BTreeMap<u64, PendingRequest>,
+    /// The kinds of the requests without a response, by their numbers.
+    pending: BTreeMap<u64, String>,
+    /// Whether the server has had an effect since its last response, while a test was waiting.
+    has_effect: bool,
     /// For each side: the end of the decoded bytes, whether it has sent a FIN, and whether its socket is gone.
     decoded: [u64; 2],
     has_finished: [bool; 2],
     is_reset: [bool; 2],
     delivery: Option<Box<Delivery>>,
-}
-
-struct PendingRequest {
-    /// The kind by which steps refer to it.
-    kind: String,
-    /// The kind under which it counts as evidence.
-    work: String,
 }
 
 /// The things that a pass reports.
@@ -68,6 +64,12 @@ struct Counts {
     tests: BTreeMap<JobId, TestRequests>,
     /// Whether the machine of the clients has sent a datagram. Its program is not known.
     has_datagram: bool,
+    /// The connections on which a test has sent the last data, each with the time of that.
+    waiting: BTreeMap<ConnectionId, Time>,
+    /// The time of the first request of a test during which its server wrote a file or called another node.
+    first_effect: Option<Time>,
+    /// Whether a node has done so after a datagram, whose response cannot be told.
+    has_effect_of_datagram: bool,
 }
 
 /// The traffic of one run.
@@ -104,44 +106,51 @@ impl Connection {
         let mut ignored = Counts::default();
         let counts = if self.is_counted { counts } else { &mut ignored };
         let mut test = self.test.map(|job| counts.tests.entry(job).or_default());
-        let protocol = self.conversation.protocol();
+        let is_undecoded = self.conversation.is_undecoded();
         // Traffic that cannot be read must not prevent a pass.
-        let mut has_other_data = self.conversation.is_undecoded();
+        let mut has_other_data = is_undecoded;
         counts.used.insert(self.server);
-        for Message { exchange, part, work, .. } in messages {
+        for Message { exchange, part, is_formality, .. } in messages {
             match part {
                 Part::Request { kind } if !kind.is_empty() => {
-                    let work = work.as_ref().unwrap_or(kind).clone();
-                    test.iter_mut()
-                        .for_each(|it| it.note_request((self.server, protocol, &work), at));
-                    self.pending.insert(*exchange, PendingRequest { kind: kind.clone(), work });
+                    test.iter_mut().for_each(|it| it.note_request(self.server, kind, at));
+                    self.pending.insert(*exchange, kind.clone());
                     if self.pending.len() > PENDING_MAX {
                         self.pending.pop_first();
                     }
                 }
                 Part::Response { status, is_server_error } => {
-                    let kind = self.pending.remove(exchange).map(|it| it.work).unwrap_or_default();
+                    let kind = self.pending.remove(exchange).unwrap_or_default();
                     if kind != LOGIN || *is_server_error {
                         *counts.responses.entry((self.server, status.clone())).or_default() += 1;
                     }
-                    if let Some(test) = test.as_mut().filter(|_| !self.conversation.is_undecoded())
-                    {
-                        let response = (status.as_str(), *is_server_error, at);
-                        test.note_response((self.server, protocol, kind), response);
+                    let has_effect = std::mem::take(&mut self.has_effect);
+                    match test.as_mut().filter(|_| !is_undecoded) {
+                        Some(test) if *is_formality || kind == LOGIN && !is_server_error => {
+                            test.note_answer(self.server, kind);
+                        }
+                        Some(test) => {
+                            let is_server_error = *is_server_error;
+                            let response = Response { status, is_server_error, has_effect, at };
+                            test.note_response(self.server, kind, &response);
+                        }
+                        None => {}
                     }
                 }
                 Part::Interim | Part::OneWay if side == Side::Server => {
-                    if let Some((test, request)) = test.as_mut().zip(self.pending.remove(exchange))
-                    {
-                        test.note_answer(self.server, request.work);
+                    if let Some((test, kind)) = test.as_mut().zip(self.pending.remove(exchange)) {
+                        test.note_answer(self.server, kind);
                     }
                     has_other_data = true;
                 }
                 _ => {}
             }
         }
-        test.into_iter().for_each(|it| it.has_other_data |= has_other_data);
-        if self.conversation.is_undecoded() {
+        if let Some(test) = test {
+            test.has_other_data |= has_other_data;
+            test.has_undecoded_data |= is_undecoded;
+        }
+        if is_undecoded {
             self.pending.clear();
         }
     }
@@ -200,6 +209,18 @@ impl Traffic {
         }
     }
 
+    /// Notes that a node writes a file or sends data to another node. That is an effect of the requests that it handles.
+    pub(super) fn note_effect(&mut self, node: NodeId) {
+        let counts = &mut self.counts;
+        counts.has_effect_of_datagram |= counts.has_datagram;
+        for (id, since) in &counts.waiting {
+            if let Some(connection) = self.connections.get_mut(id).filter(|it| it.server == node) {
+                connection.has_effect = true;
+                counts.first_effect.get_or_insert(*since);
+            }
+        }
+    }
+
     fn find(&self, [from, to]: [NodeId; 2], header: Header) -> Option<(ConnectionId, Side)> {
         let ends = [((from, header.sender), Side::Client), ((to, header.receiver), Side::Server)];
         ends.into_iter().find(|(id, _)| self.connections.contains_key(id))
@@ -220,6 +241,7 @@ impl Traffic {
             is_counted,
             conversation: Conversation::new(packet.to.port(), passage.is_recorded),
             pending: BTreeMap::new(),
+            has_effect: false,
             decoded: [0; 2],
             has_finished: [false; 2],
             is_reset: [false; 2],
@@ -233,6 +255,10 @@ impl Traffic {
     pub(super) fn observe(&mut self, passage: Passage, packet: &Packet) {
         if packet.header.is_some_and(|it| it.kind == SegmentKind::Ack) || packet.is_of_tool() {
             return;
+        }
+        let is_between_nodes = passage.link.iter().all(|it| it.0 <= self.nodes);
+        if is_between_nodes && packet.has_data() && matches!(passage.stage, PassageStage::Sent) {
+            self.note_effect(passage.link[0]);
         }
         let Some(header) = packet.header else {
             self.counts.used.insert(passage.link[1]);
@@ -265,6 +291,11 @@ impl Traffic {
         }
         if let Some(messages) = connection.read(side, header.position, &packet.bytes) {
             connection.count((side, passage.at.time), &messages, &mut self.counts);
+            if connection.test.is_some() && side == Side::Client {
+                self.counts.waiting.entry(id).or_insert(passage.at.time);
+            } else {
+                self.counts.waiting.remove(&id);
+            }
             if let Some(delivery) = &mut connection.delivery {
                 let label = connection.conversation.label(packet.size(), &messages);
                 let end = connection.decoded[side as usize];
@@ -272,6 +303,9 @@ impl Traffic {
             }
         }
         connection.end_passage(side, header, packet.size(), passage, &mut self.calls);
+        if connection.has_finished[Side::Server as usize] || connection.is_closed() {
+            self.counts.waiting.remove(&id);
+        }
         self.closed.extend((connection.is_closed() && !was_closed).then_some(id));
         if self.closed.len() > CLOSED_MAX {
             self.closed.pop_front().and_then(|oldest| self.connections.remove(&oldest));
@@ -281,7 +315,7 @@ impl Traffic {
     /// The kind of the oldest unanswered request on the connection of a response that has not been observed yet.
     pub(super) fn kind_of_request(&self, link: [NodeId; 2], response: &Packet) -> Option<String> {
         let (id, _) = self.find(link, response.header?)?;
-        self.connections[&id].pending.values().next().map(|request| request.kind.clone())
+        self.connections[&id].pending.values().next().cloned()
     }
 
     /// The text of an observed segment with data, for the record of events.
@@ -309,9 +343,12 @@ impl Traffic {
         judging: &Judging<'_>,
         is_smoke_test: bool,
         tests: impl Iterator<Item = (JobId, &'a str)>,
-        account: &mut Account,
+        (account, checks): (&mut Account, &mut OwnChecks),
     ) -> TrafficRecord {
-        let Counts { responses, used, tests: mut reached, has_datagram } = self.counts;
+        let has_effect = self.counts.first_effect.is_some() || self.counts.has_effect_of_datagram;
+        let Counts { responses, used, tests: mut reached, has_datagram, first_effect, .. } =
+            self.counts;
+        checks.has_early_effect = first_effect.is_some_and(|at| judging.precedes_last_fault(at));
         let Judging { name_of, secrets, .. } = judging;
         for ((node, status), count) in
             responses.into_iter().filter(|((node, _), _)| node.0 <= self.nodes)
@@ -333,9 +370,15 @@ impl Traffic {
                     account.add(Topic::Service, &name, &Entry::once(is_used));
                 }
             }
+            // The operations of clients are judged by their responses.
+            if (has_datagram || reached.values().any(TestRequests::has_asked)) && !self.has_client {
+                let is_decoded = !has_datagram && reached.values().all(|it| !it.has_undecoded_data);
+                account.count_effect(has_effect, is_decoded);
+            }
             for (job, name) in tests {
                 let mut requests = reached.remove(&job).unwrap_or_default();
                 requests.has_other_data |= has_datagram;
+                requests.add_early_requests(&mut checks.early_requests, judging);
                 requests.add_to(account, name, judging);
             }
             if self.has_client {

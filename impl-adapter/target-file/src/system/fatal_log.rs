@@ -29,10 +29,14 @@ impl FatalLog {
         self.0.iter().map(Regex::as_str)
     }
 
+    pub(super) fn matches(&self, line: &str) -> bool {
+        self.0.iter().any(|it| it.is_match(line))
+    }
+
     /// The scanner for one life of a node.
     pub fn scanner(&self) -> OutputScanner {
-        let patterns = Arc::clone(&self.0);
-        OutputScanner::with_fatal_lines(move |line| patterns.iter().any(|it| it.is_match(line)))
+        let patterns = FatalLog(Arc::clone(&self.0));
+        OutputScanner::with_fatal_lines(move |line| patterns.matches(line))
     }
 }
 
@@ -49,7 +53,7 @@ impl Topology {
             let name =
                 if self.named_roles().is_empty() { "the nodes" } else { &self.role_of(node).name };
             let text = format!(
-                "`fatal-log`, since {name} printed nothing; it does not read files, or output that is not flushed"
+                "`fatal-log`, since {name} printed nothing; it does not read log files, or output that is not flushed"
             );
             account.count_detection(&format!("fatal lines of {name}"), has_printed, &text);
         }

@@ -277,6 +277,9 @@ keys! { ROLE_KEYS, RoleKeys {
     restart: Option<String> = Words, Role, Spelling(true, "always"), Spelling(false, "no");
     /// Regular expressions for [log lines that fail the check](crashes.md#fatal-log-lines).
     fatal_log: Option<Vec<String>> = Lines, Role;
+    /// The [ends of child processes](crashes.md#error-exits) that are routine: a program, a status or a signal, or a
+    /// program with one of these, as in `["grep 1", "probe SIGILL"]`.
+    expected_exits: Option<Vec<String>> = Lines, Role;
     /// A command that initialises the cluster. It runs on the first node once all nodes are listening, and is retried
     /// until it succeeds.
     setup: Option<String> = Command, Role;

@@ -12,19 +12,21 @@ impl NodeSpec {
         self.commands().filter(|command| !command.is_in_image)
     }
 
-    fn own_program_files(&self) -> Vec<PathBuf> {
+    /// The files of those commands that are wanted, and the templates.
+    pub(super) fn own_program_files(&self, is_wanted: &dyn Fn(&Template) -> bool) -> Vec<PathBuf> {
         let path = self.program_path();
-        let main = [Some(&self.start), self.sidecar.as_ref(), self.client.command()];
-        let main = || main.into_iter().flatten().filter(|command| !command.is_in_image);
+        let client = self.client.command().filter(|it| is_wanted(it));
+        let main = [Some(&self.start), self.sidecar.as_ref(), client];
+        let main = || main.into_iter().flatten().filter(|it| !it.is_in_image && is_wanted(it));
         let programs = main()
             .flat_map(|command| command.executed_programs().chain([command.program()]))
             .filter_map(|name| find_program(name, &path));
         let files = main().flat_map(Template::paths).filter(|file| file.is_absolute());
         // Only a client runs in the current folder.
-        let of_client = self.client.command().into_iter().flat_map(Template::paths);
+        let of_client = client.into_iter().flat_map(Template::paths);
         // Of the other commands, the tools of the system would only lengthen the list.
         let own_folders = self.first_path.as_deref();
-        let others = self.host_commands().flat_map(|command| {
+        let others = self.host_commands().filter(|it| is_wanted(it)).flat_map(|command| {
             let names = command.paths().into_iter().map(|it| it.display().to_string());
             let names = names.filter(|name| name.starts_with('/') || !name.contains('/'));
             let found = names.filter_map(|name| find_program(&name, own_folders.unwrap_or("/")));
@@ -72,7 +74,7 @@ impl Topology {
         let is_helper =
             |it: &std::fs::DirEntry| it.file_name().to_string_lossy().starts_with("helper_");
         let helpers = entries.filter(is_helper).map(|entry| entry.path());
-        let own = self.specs().flat_map(NodeSpec::own_program_files);
+        let own = self.specs().flat_map(|spec| spec.own_program_files(&|_| true));
         let all = own.chain(self.test_files()).chain(helpers).chain(self.judge_files());
         all.filter(|file| file.is_file()).collect()
     }

@@ -1,6 +1,6 @@
 //! Adds to the record of a run, and to its errors, what their readers need from the target file. Collects its secrets.
 
-use super::{Role, RoleKeys, SystemKeys, Topology};
+use super::{NodeSpec, Role, RoleKeys, SystemKeys, Topology};
 use crate::sources::read_text;
 use crate::template::Template;
 use schism::secrets::{Secrets, is_secret_name, is_secret_setting, secret_parts};
@@ -176,6 +176,13 @@ impl Topology {
             texts.push(value);
         }
         Secrets::new(&known, &texts, &public)
+    }
+}
+
+impl NodeSpec {
+    /// The key `expected-exits`.
+    pub fn expected_exits(&self) -> &[String] {
+        self.source.keys.expected_exits.as_deref().unwrap_or_default()
     }
 }
 

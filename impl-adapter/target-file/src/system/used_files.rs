@@ -10,6 +10,7 @@ use crate::sources::{self, is_below, path_to, with_mentioned_neighbours};
 use crate::template::Template;
 use schism::Error;
 use schism::check::{SourceFiles, Sources, env_var};
+use schism::saved_failure::conditions::SystemDigests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -107,6 +108,16 @@ impl Sources for Topology {
             libraries: libraries.into_iter().filter(|file| file.is_file()).collect(),
             needs_whole_path: !is_virtual,
         }
+    }
+
+    fn digests(&self, is_virtual: bool) -> Option<SystemDigests> {
+        Some(self.system_digests(is_virtual))
+    }
+
+    fn is_fatal_line(&self, service: Option<&str>, line: &str) -> bool {
+        let mut roles =
+            self.roles.iter().filter(|role| service.is_none_or(|it| it == role.name)).peekable();
+        roles.peek().is_some() && roles.all(|role| role.spec.fatal_log.matches(line))
     }
 
     fn find_passwords(&self, folder: &Path, scripts: &[PathBuf]) -> Vec<PathBuf> {

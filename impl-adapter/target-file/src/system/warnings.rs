@@ -15,9 +15,10 @@ pub(super) fn warning_levels(
         name.parse::<WarningKind>()
             .map_err(|error| invalid("warnings", format!("{error}, or `{ALL}`")))?;
     }
-    // A correct protocol may break a rule of Raft, so a file must name such a rule to deny it.
+    // A correct protocol may break a rule of Raft, and tests may only read, so a file must name these to deny them.
     let of_all = |kind: WarningKind| {
-        entries.get(ALL).filter(|it| *it != "deny" || !kind.is_about_protocol())
+        let may_be_intended = kind.is_about_protocol() || kind == WarningKind::WeakChecks;
+        entries.get(ALL).filter(|it| *it != "deny" || !may_be_intended)
     };
     let level = |kind: WarningKind| match entries
         .get(kind.word())

@@ -1,8 +1,10 @@
 //! The names and identities of failures as run directories and reports store them, and their comparison with those of
 //! an earlier report.
 
+use schism::fault::FaultKind;
 use schism::identity::{FaultKinds, Identity};
 use schism::saved_failure::current_clause;
+use schism::trace::FaultHit;
 use schism::verdict::Failure;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,15 +62,29 @@ impl FailureName {
 pub(super) struct Variant {
     /// The kinds of fault.
     needs: Vec<String>,
+    /// Empty in the runs of earlier releases.
+    #[serde(default)]
+    hits: Vec<Hit>,
     /// A digest in hexadecimal digits.
     message: Option<String>,
 }
 
+/// A [`FaultHit`].
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct Hit {
+    fault: String,
+    targets: BTreeSet<String>,
+}
+
 impl Variant {
     fn with_name(&self, name: &FailureName) -> Identity {
+        let hits = self.hits.iter().filter_map(|Hit { fault, targets }| {
+            let kind = FaultKind::ALL.into_iter().find(|kind| kind.word() == fault)?;
+            Some(FaultHit { kind, targets: targets.clone() })
+        });
         Identity {
             failure: name.to_failure(),
-            faults: FaultKinds::from_words(&self.needs),
+            faults: FaultKinds::from_words(&self.needs).with_hits(hits),
             message: self.message.as_ref().and_then(|hex| u64::from_str_radix(hex, 16).ok()),
         }
     }

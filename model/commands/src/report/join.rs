@@ -171,8 +171,20 @@ impl JoinedRuns {
 }
 
 /// Equal for the shards of one search.
-fn search_key(run: &StoredRun) -> Option<(u64, &String, u32)> {
-    run.search.as_ref().map(|search| (search.seed, &search.key, search.shards))
+fn search_key(run: &StoredRun) -> Option<(u64, &String, u32, &Option<String>)> {
+    run.search.as_ref().map(|search| (search.seed, &search.key, search.shards, &search.build))
+}
+
+/// A sentence if a search lacks shards that have run with another build.
+fn describe_other_builds(shards: &Shards<'_>, all: &[&StoredRun]) -> Option<String> {
+    let own = shards.search()?;
+    let is_missing = |other: &Search| {
+        (other.seed, &other.key, other.shards) == (own.seed, &own.key, own.shards)
+            && !shards.0.contains_key(&other.shard)
+    };
+    all.iter().filter_map(|run| run.search.as_ref()).any(is_missing).then(|| {
+        format!("the shards of seed {} tested different builds, so they form no search", own.seed)
+    })
 }
 
 /// Judges the account of each divided search as a whole: a test that never ended in one shard may have in another.
@@ -234,8 +246,11 @@ impl TargetResult {
         let mut searches = Vec::new();
         let newest = runs.iter().find_map(|run| search_key(run));
         let mut account = Account::default();
+        let all = runs;
         for (key, runs) in group_by(runs.iter().copied(), search_key) {
             let shards = Shards::new(&runs);
+            let builds = describe_other_builds(&shards, all).filter(|it| !unknown.contains(it));
+            unknown.extend(builds);
             if Some(key) == newest {
                 account = shards.account();
             }

@@ -51,6 +51,8 @@ pub(super) struct Condition {
 #[derive(Deserialize)]
 pub(super) struct Search {
     pub key: String,
+    /// `None` for Rust nodes, and in the runs of earlier releases.
+    pub build: Option<String>,
     pub seed: u64,
     pub shard: u32,
     pub shards: u32,

@@ -1,7 +1,7 @@
 //! The rule of evidence for all commands: a pass needs a success of each thing that the runs were meant to exercise.
 
 use super::services::shortfall;
-use super::{Account, BASE_RUNS, DENIED_GROWTH, EXPECTED_FACTS, Entry, Topic};
+use super::{Account, BASE_RUNS, DENIED_CONTROL, DENIED_GROWTH, EXPECTED_FACTS, Entry, Topic};
 use crate::trace::JUDGE_PROPERTY;
 use schism_core::fault::{TestKind, is_action_word};
 use schism_history::numbers::format_count;
@@ -97,6 +97,10 @@ impl Account {
             }
             (Topic::Detection, _) if name == DENIED_GROWTH => {
                 "the time ran out before the trials for the denied leaks or traffic had ended; search longer".to_owned()
+            }
+            (Topic::Detection, _) if name == DENIED_CONTROL => {
+                let text = "the warning `weak-checks` is denied, and no control case has failed";
+                entry.with_note(text.to_owned(), ": ")
             }
             (Topic::Detection, _) if name == BASE_RUNS => {
                 "the time ran out before the first small case; search longer, or set the number of cases".to_owned()

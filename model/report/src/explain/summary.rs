@@ -45,6 +45,7 @@ pub fn pass_entries(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[Strin
         report = Report::new(&format!("{name}: {verdict}"));
         report.add_labelled(Other("tried"), &attempts, 2);
     }
+    report.add_notes(control_note(tally.account()).as_slice());
     for reason in vacuous {
         report.add_labelled(Other("reason"), reason, usize::MAX);
     }
@@ -92,6 +93,20 @@ pub fn pass_entries(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[Strin
     add_judge(&mut report, judge_entry(account));
     add_reruns(&mut report, tally);
     report
+}
+
+/// Says whether the checks have noticed the control cases, if there were any.
+fn control_note(account: &Account) -> Option<Note> {
+    account.control().map(|control| Note::new(Other("control"), control.to_string()))
+}
+
+/// The notes at the top of the page of a pass: the result of the control cases, the warnings, and what is untested.
+#[must_use]
+pub fn top_notes(account: &Account) -> Vec<Note> {
+    let gaps = gap_notes(account, |topic| topic != Topic::Clause).into_iter();
+    let is_shown =
+        |note: &Note| [ReportTopic::of_key("warning"), ReportTopic::Untested].contains(&note.topic);
+    control_note(account).into_iter().chain(gaps.filter(is_shown)).collect()
 }
 
 /// The account has an entry for a sabotage if its result is unknown.
@@ -246,6 +261,7 @@ pub fn summary_entries(
     let from = if tally.paths.is_some() { String::new() } else { format!(", seed {seed}") };
     let attempts = format!("{} in {}{from}", cases(tally), format_duration(tally.elapsed));
     let mut report = Report::new(&format!("{name}: passed   {attempts}"));
+    report.add_notes(control_note(tally.account()).as_slice());
     let faults = format_count(tally.effective_faults(), "fault");
     report.add_labelled(ReportTopic::Evidence, &format!("{}, {faults}", tally.evidence), 2);
     let judge = judge_entry(tally.account()).filter(|entry| entry.completed < entry.tried);

@@ -24,7 +24,8 @@ impl<N: Node> Check<N> {
                 .retain(|it| !matches!(it, Judge::Added(it) if it.name() == name));
         }
         self.subject.warning_levels.set(kind, level);
-        if level == WarningLevel::Deny {
+        // No single run can show weak checks.
+        if level == WarningLevel::Deny && kind != WarningKind::WeakChecks {
             self.subject.add(Arc::new(DeniedWarning::new(kind)));
         }
         self

@@ -3,6 +3,7 @@
 
 pub(crate) mod calibration;
 pub(crate) mod claimed_settle;
+pub(crate) mod controls;
 pub(crate) mod evaluation;
 mod growth_trials;
 mod guide;

@@ -19,6 +19,7 @@ use super::explain::run_record::{
     OtherFailure, SCHEDULE_FILE, file_of_schedule, search_record, shard_line, validate_shard,
 };
 use super::explain::{node_arguments, report_failure};
+use super::hunt::controls::run_controls;
 use super::hunt::sabotage::test_sabotage;
 use super::hunt::{Hunt, begin_hunt, continue_hunt};
 use super::saved::replay::{replay_text, report_saved_failure};
@@ -236,6 +237,9 @@ pub(crate) fn report_hunt(
     };
     saved_results.count(&mut tally);
     let statistics = hunt.statistics(finding == Finding::Nothing);
+    if finding == Finding::Nothing && failing.is_empty() && tally.undecided() == 0 {
+        run_controls(engine, seed, &mut tally);
+    }
     close_account(&engine.subject, &mut tally, &statistics.failures);
     // A new failure without a file would be lost if the report were about another one.
     let is_first = |found: &Counterexample<AnyOp>| {
@@ -433,6 +437,7 @@ fn example_article(engine: &Engine, seed: Seed, tally: &Tally) -> Article {
     let cases = explain::format_count(tally.cases, "case");
     let headline = format!("{cases}, all properties held");
     let mut article = chart_article(&subject.name, headline, (&schedule, &trace), &claimed);
+    article.facts.extend(explain::top_notes(tally.account()).iter().map(Note::to_fact));
     article.facts.extend(explain::code_facts(tally, PAGE_AREAS_MAX).iter().map(Note::to_fact));
     article
 }

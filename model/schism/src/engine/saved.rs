@@ -32,6 +32,8 @@ use schism_search::saved_failure::owner::Owner;
 use schism_search::saved_failure::{KNOWN, NeighbourResult, SavedFailure, fields, message_comment};
 use std::path::{Path, PathBuf};
 
+const NAMES_ADVICE: &str = "to tell its tests apart, let it print JUnit XML";
+
 /// The saved failures of a test, and the results of replaying them before its hunt.
 #[derive(Default)]
 pub(crate) struct SavedResults {
@@ -90,7 +92,7 @@ impl SavedResults {
         let known = self.known.iter().find(|known| run.failure.is_named_by(&known.failure))?;
         let (mark, file) = (known.identity.as_ref()?, known.file.as_ref()?.display());
         let reason = match mark.faults.occur_in(&run.faults) {
-            true => "the test has failed with another message".to_owned(),
+            true => format!("the test has failed with another message; {NAMES_ADVICE}"),
             false => format!("it needs {}, and this run has {}", mark.faults, run.faults),
         };
         (!self.is_known(run))
@@ -285,7 +287,10 @@ fn replay_marked_file(
         _ => None,
     };
     let status = FailureStatus::Known(saved.known_reason().unwrap_or_default().to_owned());
-    for identity in saved.marked_identities(own, &replay.faults) {
+    let marked_faults = saved.marks_any_target().then(|| replay.faults.clone());
+    let covered =
+        marked_faults.clone().map_or_else(|| replay.faults.clone(), |it| it.with_hits([]));
+    for identity in saved.marked_identities(own, &covered) {
         let (file_fails, is_marked_by_name) = (own.is_some(), saved.marks_by_name());
         let is_same = |known: &&mut DistinctFailure| {
             known.identity.as_ref().is_some_and(|it| it.covers(&identity) && identity.covers(it))
@@ -293,6 +298,7 @@ fn replay_marked_file(
         if let Some(known) = results.known.iter_mut().find(is_same) {
             known.file_fails |= file_fails;
             known.is_marked_by_name |= is_marked_by_name;
+            known.marked_faults.take_if(|own| Some(&*own) != marked_faults.as_ref());
         } else {
             let (steps, file) = (replay.size.map(|size| size.0), Some(path.clone()));
             let known = DistinctFailure::of_identity(identity, status.clone());
@@ -301,6 +307,7 @@ fn replay_marked_file(
                 file,
                 file_fails,
                 is_marked_by_name,
+                marked_faults: marked_faults.clone(),
                 ..known
             });
         }

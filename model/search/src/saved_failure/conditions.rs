@@ -104,7 +104,41 @@ pub fn comments(time: TimeKind, programs: &[ProgramFile]) -> String {
     text
 }
 
+/// The digests of a system under test, and of all that checks it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct SystemDigests {
+    /// Of the programs and files of the services, and of the keys that start them.
+    pub system: Digest,
+    /// Of the tests, the clients and the judge, and of the keys that configure checks.
+    pub checks: Digest,
+}
+
+impl SystemDigests {
+    /// The comments that record them.
+    #[must_use]
+    pub fn comments(self) -> String {
+        format!("# system {}\n# checks {}\n", self.system, self.checks)
+    }
+}
+
 impl SavedFailure {
+    fn digest_of(&self, name: &str) -> Option<Digest> {
+        let mut values = super::fields(&self.text, name).filter(|hex| hex.len() == 16);
+        values.find_map(|hex| u64::from_str_radix(hex, 16).ok()).map(Digest)
+    }
+
+    /// Whether a release that records [`SystemDigests`] has saved the file. Users may delete that of the system.
+    #[must_use]
+    pub fn has_digests(&self) -> bool {
+        self.digest_of("checks").is_some()
+    }
+
+    /// `None` unless the file has both.
+    #[must_use]
+    pub fn digests(&self) -> Option<SystemDigests> {
+        Some(SystemDigests { system: self.digest_of("system")?, checks: self.digest_of("checks")? })
+    }
+
     /// The kind of time that the file asks for, if its target has both. A failure that names none was saved
     /// when there was only real time. `None` for a schedule that somebody wrote.
     #[must_use]
@@ -152,18 +186,16 @@ impl SavedFailure {
         }
     }
 
-    /// Whether the program with this name is the only one of the failure that is not among these.
-    pub fn differs_only_in(&self, name: &str, current: &[ProgramFile]) -> bool {
+    /// The names of the programs of the failure that are not among these.
+    pub fn changed_programs(&self, current: &[ProgramFile]) -> Vec<String> {
         let saved = super::fields(&self.text, "runs").filter_map(ProgramFile::parse);
         let changed = saved.filter(|saved| current.iter().all(|now| now.digest != saved.digest));
-        changed.map(|file| file.path).eq([name])
+        changed.map(|file| file.path).collect()
     }
 
     /// A sentence for each program of the failure that is not among these.
     pub fn missing_programs(&self, current: &[ProgramFile]) -> Vec<String> {
-        let saved = super::fields(&self.text, "runs").filter_map(ProgramFile::parse);
-        let missing = saved.filter(|saved| current.iter().all(|now| now.digest != saved.digest));
-        let describe = |ProgramFile { path, .. }| {
+        let describe = |path: String| {
             let is_named =
                 |now: &&ProgramFile| now.path == path || without_directory(&now.path) == path;
             let is_unsaved = |now: &&ProgramFile| !self.text.contains(&now.digest.to_string());
@@ -173,7 +205,7 @@ impl SavedFailure {
                 format!("the failure was saved with {path}, and no program of this run equals it")
             }
         };
-        missing.map(describe).collect()
+        self.changed_programs(current).into_iter().map(describe).collect()
     }
 }
 

@@ -51,6 +51,12 @@ impl SavedFailure {
         is_earlier && self.messages().next().is_none()
     }
 
+    /// Whether the file is from a release in which a mark covered the faults of any role and any action.
+    #[must_use]
+    pub fn marks_any_target(&self) -> bool {
+        self.format().is_none_or(|format| format <= IDENTITY_FORMAT) && !self.has_digests()
+    }
+
     /// The failures that a marked file hides, if its schedule has these `faults`. `own` is the violation of its replay,
     /// if that [is its bug](SavedFailure::is_own_bug). It replaces the first name, which may be outdated.
     #[must_use]

@@ -7,9 +7,13 @@ use super::target_file::{Layout, prepare, schism, write_test};
 use schism_test_scale::by_scale;
 use std::fs;
 use std::path::Path;
+use std::process::ExitStatus;
+use tempfile::TempDir;
 
 const REGRESSION: &str = "proptest-regressions/store.toml/bug.schedule";
 const SEARCH: &str = "check store.toml --seed 1 --jobs 1 --time virtual --no-neighbours";
+
+const DENIAL: &str = "warnings.weak-checks = 'deny'\n";
 
 /// One way to break a setup.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -25,9 +29,13 @@ enum Break {
     DeadClients,
     NoPromise,
     NoTime,
+    ErrorsBehindTls,
+    ErrorsInUnknownProtocol,
+    ErrorsInBodies,
+    EditedHelper,
 }
 
-const BREAKS: [(Break, Way); 11] = [
+const BREAKS: [(Break, Way); 15] = [
     (Break::WrongPort, Way::Tests),
     (Break::MissingClient, Way::Tests),
     (Break::IdleDrivers, Way::Tests),
@@ -36,6 +44,10 @@ const BREAKS: [(Break, Way); 11] = [
     (Break::ServerErrorsAfterHealthCheck, Way::Tests),
     (Break::ClientErrors, Way::Tests),
     (Break::NoFinalCheck, Way::Tests),
+    (Break::ErrorsBehindTls, Way::Tests),
+    (Break::ErrorsInUnknownProtocol, Way::Tests),
+    (Break::ErrorsInBodies, Way::Tests),
+    (Break::EditedHelper, Way::Tests),
     (Break::DeadClients, Way::ClientCommand),
     (Break::NoPromise, Way::ClientCommand),
     (Break::NoTime, Way::ClientCommand),
@@ -44,15 +56,42 @@ const BREAKS: [(Break, Way); 11] = [
 const HEALTH_CHECK: &str = r#"node=${SCHISM_NODES%%,*}
 bash -c "exec 3<>/dev/tcp/${node%:*}/${node#*:} && printf '*1\r\n\$4\r\nPING\r\n' >&3 && read -t 1 <&3""#;
 
+/// Like [`prepare`], and each test first reads `helper.sh` beside the target file.
+fn prepare_with_helper(row: &Row, way: Way) -> TempDir {
+    let directory = prepare(row, way, &Layout::of(way));
+    fs::write(directory.path().join("helper.sh"), "# The tests share this file.\n").unwrap();
+    rewrite_tests(directory.path(), |script| format!(". \"${{0%/*}}/../helper.sh\"\n{script}"));
+    directory
+}
+
+fn rewrite_tests(root: &Path, rewrite: impl Fn(String) -> String) {
+    for test in fs::read_dir(root.join("tests")).unwrap().map(Result::unwrap) {
+        let script = fs::read_to_string(test.path()).unwrap().replace("#!/bin/sh\n", "");
+        write_test(root, test.file_name().to_str().unwrap(), &rewrite(script));
+    }
+}
+
+/// Runs the command, and returns its status and the words of its report.
+fn run(root: &Path, command: &str) -> (ExitStatus, String) {
+    let output = schism(root).args(command.split(' ')).output().unwrap();
+    let report = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(!report.contains("Usage:"), "{report}");
+    (output.status, Vec::from_iter(report.split_whitespace()).join(" "))
+}
+
 impl Break {
     /// Rewrites the target file, and the script of each test.
     fn apply(self, root: &Path) {
         let mut target = fs::read_to_string(root.join("store.toml")).unwrap();
         match self {
-            Break::ServerErrors | Break::ServerErrorsAfterHealthCheck => {
+            Break::ServerErrors
+            | Break::ServerErrorsAfterHealthCheck
+            | Break::ErrorsBehindTls
+            | Break::ErrorsInUnknownProtocol => {
                 target += "env.RESPONSE = '-OOM no memory'\n";
             }
             Break::ClientErrors => target += "env.RESPONSE = '-NOPERM no permission'\n",
+            Break::ErrorsInBodies => target += "env.RESPONSE = '+ERROR no such table'\n",
             Break::DeadClients => target = target.replace("'client',", "'absent',"),
             Break::NoPromise => {
                 let detectors = ["promise", "available", "warnings", "fatal-log"];
@@ -64,32 +103,55 @@ impl Break {
             _ => {}
         }
         fs::write(root.join("store.toml"), target).unwrap();
-        for test in fs::read_dir(root.join("tests")).unwrap().map(Result::unwrap) {
-            let script = fs::read_to_string(test.path()).unwrap().replace("#!/bin/sh\n", "");
-            let script = match self {
-                Break::WrongPort => format!("export SCHISM_NODES=n1:9,n2:9,n3:9\n{script}"),
-                Break::MissingClient => "absent-client || exit 0".to_owned(),
-                Break::IdleDrivers if script.contains(" drive ") => "exit 0".to_owned(),
-                Break::OnlyHealthChecks => format!("{HEALTH_CHECK}\nexit 0"),
-                Break::ServerErrorsAfterHealthCheck => format!("{HEALTH_CHECK}\n{script}"),
-                _ => script,
-            };
-            write_test(root, test.file_name().to_str().unwrap(), &script);
+        let helper = match self {
+            // This is the start of a record with a handshake.
+            Break::ErrorsBehindTls => r#"export PREFIX="$(printf '\026\003\001')""#,
+            Break::ErrorsInUnknownProtocol => "export PREFIX=store:",
+            Break::EditedHelper => "case $0 in *verify) exit 0 ;; esac",
+            _ => "",
+        };
+        if !helper.is_empty() {
+            fs::write(root.join("helper.sh"), helper).unwrap();
         }
+        rewrite_tests(root, |script| match self {
+            Break::WrongPort => format!("export SCHISM_NODES=n1:9,n2:9,n3:9\n{script}"),
+            Break::MissingClient => "absent-client || exit 0".to_owned(),
+            Break::IdleDrivers if script.contains(" drive ") => "exit 0".to_owned(),
+            Break::OnlyHealthChecks => format!("{HEALTH_CHECK}\nexit 0"),
+            Break::ServerErrorsAfterHealthCheck => format!("{HEALTH_CHECK}\n{script}"),
+            _ => script.trim_end().to_owned(),
+        });
     }
 
-    /// The commands that must not pass. A search has passed rightly if the user has removed a detector, but it must say so.
+    /// Whether only an experiment can tell it from correct tests that just read.
+    const fn needs_control(self) -> bool {
+        use Break::{
+            EditedHelper, ErrorsBehindTls, ErrorsInBodies, ErrorsInUnknownProtocol,
+            OnlyHealthChecks,
+        };
+        matches!(
+            self,
+            OnlyHealthChecks
+                | ErrorsBehindTls
+                | ErrorsInUnknownProtocol
+                | ErrorsInBodies
+                | EditedHelper
+        )
+    }
+
+    /// The commands that must not pass. A search may pass if its checks only cannot fail, but it must say so.
     fn commands(self) -> Vec<(String, Option<&'static str>)> {
         if self == Break::NoTime {
             return vec![(format!("{SEARCH} --no-save --seconds 1ms"), None)];
         }
-        let removes_detector = matches!(self, Break::NoFinalCheck | Break::NoPromise);
+        let may_pass =
+            self.needs_control() || matches!(self, Break::NoFinalCheck | Break::NoPromise);
         let on = "--target store.toml --time virtual";
         vec![
             (format!("replay {REGRESSION} {on} --no-neighbours"), None),
             (format!("replay {REGRESSION} {on} --no-neighbours --bisect"), None),
             (format!("confirm {REGRESSION} {on} --cases 2 --jobs 1 --seed 1 --no-save"), None),
-            (format!("{SEARCH} --cases 2"), removes_detector.then_some("guards nothing")),
+            (format!("{SEARCH} --cases 2"), may_pass.then_some("guards nothing")),
         ]
     }
 }
@@ -97,7 +159,7 @@ impl Break {
 /// The regression file of a row. `None` if it cannot occur in this way.
 fn save_regression(row: &Row, way: Way) -> Option<String> {
     row.expected_in(way).filter(|it| matches!(it, Expected::Failure(_)))?;
-    let directory = prepare(row, way, &Layout::of(way));
+    let directory = prepare_with_helper(row, way);
     let shrink =
         "shrink row.schedule --target store.toml --time virtual --cases 1 --out bug.schedule";
     let output = schism(directory.path()).args(shrink.split(' ')).output().unwrap();
@@ -111,18 +173,15 @@ fn count_false_passes(row: &Row) -> usize {
     let mut count = 0;
     for (broken, way) in BREAKS {
         let Some(regression) = &regressions[usize::from(way != Way::Tests)] else { continue };
-        let directory = prepare(row, way, &Layout::of(way));
+        let directory = prepare_with_helper(row, way);
         let (root, file) = (directory.path(), directory.path().join(REGRESSION));
         fs::create_dir_all(file.parent().unwrap()).unwrap();
         fs::write(file, regression).unwrap();
         broken.apply(root);
         for (command, excuse) in broken.commands() {
-            let output = schism(root).args(command.split(' ')).output().unwrap();
-            let report = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-            assert!(!report.contains("Usage:"), "{report}");
-            let words = Vec::from_iter(report.split_whitespace()).join(" ");
-            let is_wrong = output.status.success() && excuse.is_none_or(|it| !words.contains(it));
-            println!("cell: {}, {broken:?}, {command}: {}", row.title, output.status);
+            let (status, report) = run(root, &command);
+            let is_wrong = status.success() && excuse.is_none_or(|it| !report.contains(it));
+            println!("cell: {}, {broken:?}, {command}: {status}", row.title);
             if is_wrong {
                 println!("wrong cell: {}, {broken:?}, {command}\n{report}", row.title);
                 count += 1;
@@ -136,6 +195,43 @@ fn count_false_passes(row: &Row) -> usize {
 fn a_broken_setup_does_not_fix_a_lost_write() {
     let row = ROWS.iter().find(|row| row.title == "a restart loses writes").unwrap();
     assert_eq!(count_false_passes(row), 0);
+}
+
+#[test]
+fn the_checks_of_each_kind_of_target_notice_a_control_case() {
+    for way in [
+        Way::BuiltInClient,
+        Way::ClientCommand,
+        Way::Judge,
+        Way::Tests,
+        Way::SecondRole,
+        Way::Container,
+    ] {
+        let directory = prepare_with_helper(&ROWS[0], way);
+        let target = directory.path().join("store.toml");
+        fs::write(&target, DENIAL.to_owned() + &fs::read_to_string(&target).unwrap()).unwrap();
+        let (status, report) = run(directory.path(), &format!("{SEARCH} --cases 2"));
+        assert!(
+            status.success() && report.contains("control the checks noticed"),
+            "{way:?}: {report}"
+        );
+    }
+}
+
+#[test]
+fn a_control_case_shows_what_no_status_does() {
+    for (broken, way) in BREAKS.into_iter().filter(|(broken, _)| broken.needs_control()) {
+        let directory = prepare_with_helper(&ROWS[0], way);
+        broken.apply(directory.path());
+        let target = directory.path().join("store.toml");
+        fs::write(&target, DENIAL.to_owned() + &fs::read_to_string(&target).unwrap()).unwrap();
+        let (status, report) = run(directory.path(), &format!("{SEARCH} --cases 2"));
+        let reason = match broken {
+            Break::EditedHelper => "no control case has failed: no check looks at the effect",
+            _ => "no control case has failed: no request had an effect",
+        };
+        assert!(status.code() == Some(3) && report.contains(reason), "{broken:?}: {report}");
+    }
 }
 
 #[test]

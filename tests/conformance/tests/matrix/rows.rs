@@ -314,6 +314,8 @@ rows! {
     denied_panic: "a background thread panics (denied)", [ThreadPanics],
         Row { denies: Some(WarningKind::Exception), ..PROCESS } => Failure("lost its index");
     fatal_line: "a log line that is declared fatal", [LogsCorruption], PROCESS => Failure("in segment 7");
+    redirected_fatal_line: "such a line in a redirected log", [LogsCorruptionToFile],
+        Row { unchecked: &[(Way::RealTime, "fatal-log")], ..PROCESS } => Failure("in segment 7");
     forced_stop: "a stop needs a kill", [IgnoresStop], Row { impossible: PROCESS.impossible, settle_seconds: 15, ..STOP }
         => Warning("forced-stop");
     hidden_crash: "a supervisor hides a crash (denied)", [CrashesOnce],

@@ -70,7 +70,8 @@ fn system_keys(row: &Row, way: Way, layout: &Layout) -> Vec<String> {
     keys.extend(row.denies.map(|kind| format!("warnings.{} = 'deny'", kind.word())));
     keys.extend(
         row.switches
-            .contains(&Switch::LogsCorruption)
+            .iter()
+            .any(|it| matches!(it, Switch::LogsCorruption | Switch::LogsCorruptionToFile))
             .then(|| "fatal-log = 'checksum mismatch'".to_owned()),
     );
     if way == Way::Tests || layout.idle_test.or(row.broken_test).is_some() {

@@ -65,6 +65,13 @@ fn an_error_exit_that_may_be_intended_is_named() {
     program.replay(("exec node stop-fails", keys), STOP, 0, in_stop);
     let of_worker = "that ended (exit status: 3) after `the queue is corrupt`";
     program.replay(("exec node worker-fails", keys), "", 0, of_worker);
+    for (start, expected) in [
+        ("exec node worker-is-asked", "a process `node` that ended (exit status: 1)"),
+        ("exec node worker-is-silent", "a process `node` that ended (exit status: 255)"),
+        ("exec node helper-fails", "a process `ls` that ended (exit status: 2)"),
+    ] {
+        program.replay((start, keys), "", 0, expected);
+    }
 }
 
 #[test]
@@ -84,10 +91,7 @@ fn requested_ends_and_short_commands_are_not_mentioned() {
         ("exec node stop-default", STOP),
         ("exec node stop-143", STOP),
         ("exec node stop-130", STOP),
-        ("exec node worker-is-asked", ""),
         ("exec node worker-is-killed", ""),
-        ("exec node worker-is-silent", ""),
-        ("exec node helper-fails", ""),
         ("sleep 1; node probe; x=$(node probe); (cd /missing); ls /missing; exec sleep 9999", ""),
     ] {
         let report = program.replay((start, ""), steps, 0, "passed");

@@ -182,6 +182,8 @@ fn removing_the_check_of_one_group_is_no_fix() {
             "FAILED",
         );
         let saved = std::fs::read_to_string(target.0.path().join("saved")).expect("it was saved");
+        // Only a check changes here, which is no fix as long as the file records the system.
+        let saved = saved.replace("# system", "#");
         for (value, code, expected) in
             [("false", 3, expected), (&format!("'{correct}'"), 0, "passed")]
         {

@@ -121,7 +121,7 @@ fn a_fix_needs_the_result_of_the_test_that_failed() {
     for (before, status, now, code, text) in [
         (PLAIN, 200, PLAIN, 0, "passes now"),
         (PLAIN, 403, PLAIN, 3, "lacks a success or the status 404 for `GET /orders/*`"),
-        (PLAIN, 404, "[ $status != 404 ] || true", 3, "only finally_kept has changed"),
+        (PLAIN, 404, "[ $status != 404 ] || true", 3, "only its checks have changed"),
         (TAP, 200, &format!("{TAP} # edited"), 0, "passes now"),
         (TAP, 404, "echo 'ok 1 - kept # SKIP'", 3, lacks_result),
         (TAP, 404, "echo 'not ok 1 - kept'", 3, lacks_result),

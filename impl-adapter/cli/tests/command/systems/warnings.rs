@@ -41,7 +41,7 @@ fn a_search_finds_each_leak_and_its_schedule_replays_it() {
     ] {
         configure(&target, mode, "");
         let result = target.check("--cases 12", 0, text);
-        assert_eq!(listed(&result, "kind"), [kind]);
+        assert_eq!(listed(&result, "kind"), [kind, "weak-checks"]);
         target.expect(&format!("replay {}", listed(&result, "file")[0]), 0, text);
     }
 }
@@ -120,7 +120,7 @@ fn leak_detection_leaves_out_drivers_that_leave_no_idle_time() {
     add_test(&target, "parallel_driver_a", "sleep 40");
     add_test(&target, "parallel_driver_b", "true");
     let result = target.check("--cases 12", 0, "leaks and traffic that need data");
-    assert_eq!(listed(&result, "kind"), ["descriptor-leak"]);
+    assert_eq!(listed(&result, "kind"), ["descriptor-leak", "weak-checks"]);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Target files with roles, test commands, assertions and upgrades.
 
 mod account;
+mod controls;
 mod probes;
 mod report_limits;
 mod short_reports;

@@ -1,5 +1,5 @@
 //! Reports each process of a node that ends with an error but without a crash signal, together with its last output.
-//! It also passes on the diagnostics that processes write to files, such as the reports of sanitizers.
+//! It also passes on the diagnostics that processes write to files and pipes, such as the reports of sanitizers.
 //!
 //! These outputs are added at the end of a step. An earlier output would end the step, and so change the timing.
 
@@ -9,7 +9,7 @@ use super::descriptors::{Body, Descriptor, ObjectId};
 use super::processes::{Id, Process};
 use super::signals::{Effect, SignalSet, bit};
 use super::{Kernel, SECOND};
-use crate::{Ending, ErrorExit, Nanoseconds, Output, ProcessRole};
+use crate::{Ending, ErrorExit, Nanoseconds, Output, OutputKind, ProcessRole};
 use libc::{SIGINT, SIGQUIT};
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -19,7 +19,7 @@ const OUTPUT_MAX: usize = 32 << 10;
 const PAUSE: Nanoseconds = SECOND;
 /// Older output does not explain an exit.
 const OUTPUT_AGE_MAX: Nanoseconds = 10 * SECOND;
-/// A process that has run for this long is no short command.
+/// A command of a shell that has run for this long is a part of the service.
 const COMMAND_TIME_MAX: Nanoseconds = 30 * SECOND;
 /// The number of short commands whose errors are remembered.
 const FAILED_COMMANDS_MAX: usize = 8;
@@ -67,27 +67,40 @@ impl Kernel {
         context.output.drain(..context.output.len().saturating_sub(OUTPUT_MAX));
     }
 
-    /// Looks at a write that does not go to the console. It counts if it goes to standard error, or to a file whose
-    /// name ends with the id of the process, as the option `log_path` of all sanitizers makes it.
+    /// Looks at a write that does not go to the console. It counts if it goes to a standard stream, or to a file whose
+    /// name has the id of the process, as the option `log_path` of all sanitizers makes it.
     pub(super) fn note_redirected_output(&mut self, id: ObjectId, data: Data) {
-        let is_error_stream = || self.descriptors.find(Descriptor(2)) == Ok(id);
-        let is_file = match &self.descriptors[id].body {
-            Body::File(file)
-                if is_error_stream() || file.is_named_after(self.processes.current) =>
-            {
-                true
+        let is_stream = |number| self.descriptors.find(Descriptor(number)) == Ok(id);
+        let current = self.processes.current;
+        let kind = match &self.descriptors[id].body {
+            Body::File(_) if is_stream(2) => OutputKind::Errors,
+            Body::Pipe(_) | Body::Unix(_) if is_stream(2) => OutputKind::Log,
+            Body::File(_) | Body::Pipe(_) | Body::Unix(_) if is_stream(1) => {
+                if self.is_server(current) { OutputKind::Log } else { OutputKind::Other }
             }
-            Body::Pipe(_) | Body::Unix(_) if is_error_stream() => false,
+            Body::File(file) if file.is_named_after(current) => OutputKind::Other,
             _ => return,
         };
+        let is_error_stream = is_stream(2);
         let Ok(bytes) = data.read(self.memory, 0, OUTPUT_MAX) else { return };
         if bytes.contains(&0) || self.is_command_of_test() {
             return;
         }
-        self.keep_last_output(&bytes);
-        if is_file {
-            self.processes.late_outputs.push(Output::Diagnostics(bytes));
+        if is_error_stream {
+            self.keep_last_output(&bytes);
         }
+        self.processes.late_outputs.push(Output::Diagnostics(kind, bytes));
+    }
+
+    fn listens(&self, id: Id) -> bool {
+        self.descriptors.list(id).any(|(_, object)| {
+            matches!(&self.descriptors[object].body, Body::Socket(socket) if socket.is_listening())
+        })
+    }
+
+    /// Whether a process listens for connections, or is the program of the node and no script of a shell.
+    fn is_server(&self, id: Id) -> bool {
+        self.listens(id) || id == self.processes.first && !self.processes.all[&id].is_shell()
     }
 
     /// Reports the running process, which is about to end without a crash, if that end is an error.
@@ -99,7 +112,7 @@ impl Kernel {
         }
     }
 
-    /// Reports the running process, which is about to end, unless it is a short command.
+    /// Reports the running process, which is about to end, unless it is a short command of a shell.
     pub(super) fn report_lost_process(&mut self, ending: Ending) {
         let (now, id) = (self.clocks.now, self.processes.current);
         let context = &mut self.processes.current().exit_context;
@@ -107,7 +120,7 @@ impl Kernel {
         if context.printed_at + OUTPUT_AGE_MAX < now {
             output.clear();
         }
-        let found = self.role_of(id, !output.is_empty());
+        let found = self.role_of(id);
         let process = self.processes.current();
         let (program, arguments) = (process.program_name(), Rc::clone(&process.arguments));
         let last_output = String::from_utf8_lossy(&output).into_owned();
@@ -133,37 +146,35 @@ impl Kernel {
         }
     }
 
-    /// `None` for a process whose status is only an answer to its parent.
-    fn role_of(&self, id: Id, has_printed: bool) -> Option<ProcessRole> {
+    /// `None` for a process whose status is only an answer to a shell.
+    fn role_of(&self, id: Id) -> Option<ProcessRole> {
         let process = &self.processes.all[&id];
         if id == self.processes.first {
             return Some(ProcessRole::Main);
         }
-        // A shell passes on the status of its last command. An interrupt makes Python and Ruby raise an exception.
-        if process.is_shell() || process.has_received(SIGINT) {
-            return None;
-        }
-        let now = self.read_clock(Clock::Monotonic);
-        let age = process.started_at.map_or(0, |at| now.saturating_sub(at));
-        let is_lasting = age >= COMMAND_TIME_MAX;
-        if !has_printed && !is_lasting {
+        // An interrupt makes Python and Ruby raise an exception.
+        if process.has_received(SIGINT) {
             return None;
         }
         let parent = self.processes.all.get(&process.parent);
+        let helper = (!parent.is_some_and(Process::is_shell)).then_some(ProcessRole::Helper);
+        // A shell passes on the status of its last command.
+        if process.is_shell() {
+            return helper;
+        }
+        let now = self.read_clock(Clock::Monotonic);
+        let is_lasting = process.started_at.is_some_and(|at| at + COMMAND_TIME_MAX <= now);
         let file = |process: &Process| process.executable.as_ref().map(|it| it.number);
         let is_worker = |parent: &Process| {
             file(parent) == file(process)
                 || (process.ignores_interrupts() && !parent.ignores_interrupts())
         };
-        let listens = self.descriptors.list(id).any(|(_, object)| {
-            matches!(&self.descriptors[object].body, Body::Socket(socket) if socket.is_listening())
-        });
-        if parent.is_some() && Ending::REQUESTS.iter().any(|signal| process.has_received(*signal)) {
+        if !is_lasting && !self.listens(id) && !parent.is_none_or(is_worker) {
+            helper
+        } else if parent.is_some() && Ending::REQUESTS.iter().any(|it| process.has_received(*it)) {
             Some(ProcessRole::Helper)
-        } else if is_lasting || listens || parent.is_none_or(is_worker) {
-            Some(ProcessRole::Worker)
         } else {
-            parent.filter(|parent| !parent.is_shell()).map(|_| ProcessRole::Helper)
+            Some(ProcessRole::Worker)
         }
     }
 }

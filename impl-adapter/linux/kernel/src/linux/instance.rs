@@ -172,8 +172,8 @@ enum Reply {
     Stopped(Stop),
     /// Comes before the step that has logged these entries.
     DebugLog(Vec<LogEntry>),
-    /// Comes before the step that has made these uses.
-    Files(Vec<FileUse>),
+    /// Comes before the step that has made these uses. The flag says whether that belongs to the setup of a command.
+    Files(Vec<FileUse>, bool),
     /// The test answers whether the step may go on.
     Sample(Option<Sample>),
 }
@@ -350,7 +350,7 @@ impl Instance {
                     return Ok(Progress::Done(step));
                 }
                 Reply::Ahead(steps) => self.early_steps = steps.into(),
-                Reply::Files(uses) => add_uses(uses),
+                Reply::Files(uses, is_of_setup) => add_uses(uses, is_of_setup),
                 Reply::Sample(sample) => {
                     self.is_interrupted |= match SAMPLER.get().zip(sample) {
                         Some((sampler, sample)) => sampler(sample).is_break(),
@@ -402,15 +402,9 @@ fn serve(mut kernel: Kernel) {
 }
 
 fn serve_life(kernel: &mut Kernel, channel: &mut Channel<impl Read, impl Write>) -> io::Result<()> {
-    let folder: PathBuf = channel.receive()?;
-    panics::save_messages(&folder);
-    let (boot, program, blocks): (_, _, Vec<Block>) = channel.receive()?;
-    kernel.begin_life(Boot { folder, files: blocks::load(blocks)?, ..boot });
-    match program {
-        FirstProgram::Guest(main) => kernel.start_guest(main),
-        FirstProgram::Command(command) => kernel.start_command(&command),
-    }
+    let is_command = start_first_program(kernel, channel)?;
     let (mut snapshots, mut quiet_until, first_seed) = (Vec::new(), 0, kernel.boot.seed);
+    let is_in_setup = |kernel: &Kernel| kernel.boot.life == 0 && kernel.boot.seed == first_seed;
     loop {
         let step = match channel.receive()? {
             Request::Step(clocks, inputs, horizon) => {
@@ -450,7 +444,7 @@ fn serve_life(kernel: &mut Kernel, channel: &mut Channel<impl Read, impl Write>)
             }
             Request::Freeze => {
                 // After the setup, the code can have other breakpoints.
-                if kernel.boot.life == 0 && kernel.boot.seed == first_seed {
+                if is_in_setup(kernel) {
                     kernel.share_probed_pages()?;
                 }
                 snapshots.push(kernel.freeze(&snapshots)?);
@@ -470,18 +464,36 @@ fn serve_life(kernel: &mut Kernel, channel: &mut Channel<impl Read, impl Write>)
                 chosen.restore()
             }
         };
-        send_step(kernel, step, channel)?;
+        send_step(kernel, step, is_command && is_in_setup(kernel), channel)?;
     }
+}
+
+/// Returns whether the program is a command.
+fn start_first_program(
+    kernel: &mut Kernel,
+    channel: &mut Channel<impl Read, impl Write>,
+) -> io::Result<bool> {
+    let folder: PathBuf = channel.receive()?;
+    panics::save_messages(&folder);
+    let (boot, program, blocks): (_, _, Vec<Block>) = channel.receive()?;
+    kernel.begin_life(Boot { folder, files: blocks::load(blocks)?, ..boot });
+    let is_command = matches!(program, FirstProgram::Command(_));
+    match program {
+        FirstProgram::Guest(main) => kernel.start_guest(main),
+        FirstProgram::Command(command) => kernel.start_command(&command),
+    }
+    Ok(is_command)
 }
 
 fn send_step(
     kernel: &mut Kernel,
     step: Step,
+    is_in_setup: bool,
     channel: &mut Channel<impl Read, impl Write>,
 ) -> io::Result<()> {
     let uses = kernel.files.take_uses();
     if !uses.is_empty() {
-        channel.add(&Reply::Files(uses))?;
+        channel.add(&Reply::Files(uses, is_in_setup))?;
     }
     if !kernel.debugger.log.is_empty() {
         channel.add(&Reply::DebugLog(std::mem::take(&mut kernel.debugger.log)))?;

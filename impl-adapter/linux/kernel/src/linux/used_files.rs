@@ -53,8 +53,22 @@ impl FileUse {
     }
 }
 
-pub(super) fn add_uses(uses: Vec<FileUse>) {
+/// The paths that [`setup_files`] returns.
+static SETUP_FILES: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+
+/// The real paths that commands have looked up in the first life of their machine, before its setup ended. Unlike later
+/// uses, these depend on no schedule. The machine of the clients runs a function, so it has no part in them.
+#[must_use]
+pub fn setup_files() -> BTreeSet<PathBuf> {
+    SETUP_FILES.lock().unwrap_or_else(PoisonError::into_inner).clone()
+}
+
+pub(super) fn add_uses(uses: Vec<FileUse>, is_of_setup: bool) {
     for file in uses {
+        if let (FileUse::Lookup(path) | FileUse::AliasLookup(path), true) = (&file, is_of_setup) {
+            let mut paths = SETUP_FILES.lock().unwrap_or_else(PoisonError::into_inner);
+            paths.insert(OsStr::from_bytes(path).into());
+        }
         stamps().entry(file).or_insert_with_key(FileUse::stamp);
     }
 }

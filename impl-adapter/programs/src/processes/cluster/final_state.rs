@@ -198,9 +198,16 @@ where
         }
     }
 
-    /// Counts for each further set of replicas whether its digest is known to have changed. A constant one may be the
-    /// hash of an error message, and the trial rejects that only if all sets have one.
+    /// Counts whether each set of replicas has digests to compare, and for each further one whether its digest is known
+    /// to have changed. A constant one may be the hash of an error message, and the trial rejects that only if all
+    /// sets have one.
     fn count_digests(&mut self, sets: &[Vec<DataDigest>]) {
+        for set in sets {
+            let name = self.system.name_of(set[0].node);
+            let text = format!("the `digest` of {name}, since no other node is its replica");
+            let account = &mut self.state.recorder.trace.remarks.account;
+            account.count_detection(&format!("replicas of {name}"), set.len() > 1, &text);
+        }
         for (index, set) in sets.iter().enumerate().skip(1) {
             let has_changed = self.first_digests.get(index).is_some_and(|first| first != set);
             let nodes = schism::id::join_nodes(set.iter().map(|digest| digest.node));

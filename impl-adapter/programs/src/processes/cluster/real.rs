@@ -648,7 +648,11 @@ impl RealCluster {
             logs.try_for_each(|(node, log)| verify_room_in_log(&self.hosts.folder, *node, log))?;
         }
         let mut trace = self.state.into_trace();
-        self.hosts.defects.record(|node| self.system.names_of(node), &mut trace.remarks);
+        self.hosts.defects.record(
+            |node| self.system.names_of(node),
+            trace.ended.time,
+            &mut trace.remarks,
+        );
         let has_printed = trace.remarks.logs.iter().map(|(node, log)| (*node, has_output(log)));
         self.system.count_fatal_logs(has_printed, &mut trace.remarks.account);
         self.hosts.restarts.record(&self.system, &mut trace.remarks);

@@ -3,6 +3,7 @@
 
 mod actions;
 mod containers;
+mod control;
 mod diagnosis;
 mod exits;
 mod facts;
@@ -654,7 +655,10 @@ impl SystemHarness {
             }
         }
         self.record_abnormal_ends(trace.ended.time, &mut trace.remarks);
-        let has_printed = self.nodes().zip(self.logs.iter().map(|log| has_output(&log.borrow())));
+        let redirected = self.observations.redirected_logs.take();
+        let has_printed = self.nodes().zip(&self.logs);
+        let has_printed = has_printed
+            .map(|(node, log)| (node, redirected.contains(&node) || has_output(&log.borrow())));
         self.system.system.count_fatal_logs(has_printed, &mut trace.remarks.account);
         self.record_own_checks(trace);
         self.record_containers(&mut trace.remarks);
@@ -751,6 +755,9 @@ impl Harness<Server> for SystemHarness {
         if self.system.system.syncs_setup {
             run.sync_all_files();
         }
+        if self.options.forgets_data {
+            run.save_files();
+        }
         let state = &mut *self.state.borrow_mut();
         (state.offset, state.calls) = (run.now().since(Time::ZERO), 0);
     }
@@ -759,7 +766,10 @@ impl Harness<Server> for SystemHarness {
         let reads = self.restored.as_ref().map(|restored| restored.reads.clone());
         let now = self.uptime(run);
         self.state.borrow_mut().restarts.end_faults(now);
-        let commands = self.end_drivers(run);
+        let mut commands = self.end_drivers(run);
+        if self.options.forgets_data && !run.is_over() {
+            commands.extend(self.forget_data(run));
+        }
         self.state.borrow_mut().awaits_final_commands = !commands.is_empty()
             || self.system.system.has_restarts()
             || self.watches_late_exits()

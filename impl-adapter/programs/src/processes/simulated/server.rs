@@ -6,6 +6,7 @@ use super::volumes::VolumeJournal;
 use super::{GRACE_PERIOD, Simulated};
 use crate::output::abnormal_ends::AbnormalEnds;
 use crate::output::{keep_line, mark_start, with_abort_message};
+use crate::platform::exit_status;
 use crate::processes::assertions::Assertions;
 use crate::processes::command_result::without_variables;
 use crate::processes::exit::RECOVERY_TIME;
@@ -20,8 +21,8 @@ use schism::verdict::Violation;
 use schism::warning::{Survey, SurveyScope};
 use schism::{ClusterView, Event, Io, Node, NodeId, Role, Time};
 use schism_linux_kernel::{
-    Boot, Command, Ending, ErrorExit, FOLDER, Input, Job, JobExit, JobId, JobKind, JobRoot,
-    Machine, Output, Packet, ProcessRole, Step, Stream,
+    Boot, Command, Ending, ErrorExit, FOLDER, FileEffect, Input, Job, JobExit, JobId, JobKind,
+    JobRoot, Machine, Output, Packet, ProcessRole, Step, Stream,
 };
 use schism_linux_node::{Defect, Launch, NodeMachine, Program, Timer, log, refusal};
 use std::cell::RefCell;
@@ -104,7 +105,11 @@ pub(super) struct Observations {
     pub exits: RefCell<BTreeMap<NodeId, (LifeStage, Option<Defect>)>>,
     /// The other defects, until the harness has judged them.
     pub defects: RefCell<Vec<(NodeId, LifeStage, Defect)>>,
-    /// The first of those that is a failure.
+    /// The report of a sanitizer that each node has last begun. It counts at the end of the run if it stays open.
+    pub open_reports: RefCell<BTreeMap<NodeId, Defect>>,
+    /// The nodes that have printed a log to a file or a pipe.
+    pub redirected_logs: RefCell<BTreeSet<NodeId>>,
+    /// The first defect that is a failure.
     pub first_defect: std::cell::OnceCell<Violation>,
     /// The processes that have ended with an error but without a failure, until the harness has judged them.
     pub error_exits: RefCell<Vec<(NodeId, LifeStage, ErrorExit)>>,
@@ -143,8 +148,11 @@ pub(in crate::processes) struct Server {
 
 /// The programs and the commands of one life.
 struct Jobs {
+    node: NodeId,
     /// The name of the node.
     name: String,
+    /// See [`NodeSpec::expected_exits`].
+    expected_exits: Vec<String>,
     /// The name of its container, if it has one.
     container: Option<String>,
     /// Whether the system could also run in real time, where nodes share temporary files.
@@ -189,7 +197,9 @@ impl Server {
         io: &mut Io<Server>,
     ) -> Server {
         let jobs = Jobs {
+            node: io.id(),
             name: system.system.name_of(io.id()),
+            expected_exits: own.expected_exits().to_vec(),
             container: own.container().map(|own| own.container.name.clone()),
             may_share_files: system.system.real_time_obstacle().is_none(),
             operator: NodeId(io.peers().len() as u32 + 2),
@@ -398,6 +408,9 @@ impl Program<Server> for Jobs {
             match output {
                 Output::Log(line) => keep_line(&mut self.log.borrow_mut(), line, self.is_shown),
                 Output::Hidden(_) => self.observations.traffic.borrow_mut().note_output(output),
+                Output::File(FileEffect::Operations(_)) => {
+                    self.observations.traffic.borrow_mut().note_effect(self.node);
+                }
                 Output::Exited(exit) if self.programs.contains(&exit.job) => {
                     if self.ends_node(exit) {
                         self.last_exit.get_or_insert((exit.job, exit.ending));
@@ -503,6 +516,22 @@ impl Program<Server> for Jobs {
         self.observations.defects.borrow_mut().push(defect);
     }
 
+    fn expects_end(&self, program: &str, ending: Ending) -> bool {
+        let how = match ending {
+            Ending::Status(status) => status.to_string(),
+            // Its text is like `signal: 4 (SIGILL)`.
+            Ending::Signal(signal) => exit_status(signal)
+                .to_string()
+                .split(['(', ')'])
+                .nth(1)
+                .unwrap_or_default()
+                .to_owned(),
+            Ending::GaveUp => return false,
+        };
+        let forms = [program, &how, &format!("{program} {how}")];
+        self.expected_exits.iter().any(|it| forms.contains(&it.trim()))
+    }
+
     fn note_error_exit(&mut self, exit: ErrorExit, io: &mut Io<Server>) {
         // At other times, the harness gets a message if the first process fails.
         if exit.role != ProcessRole::Main || self.is_stopping {
@@ -550,6 +579,14 @@ impl Node for Server {
             }
             _ => {}
         }
+        let (scanner, observations) = (&mut self.machine.scanner, &self.jobs.observations);
+        if let Some(report) = scanner.take_open_report() {
+            observations.open_reports.borrow_mut().insert(io.id(), report);
+        }
+        observations
+            .redirected_logs
+            .borrow_mut()
+            .extend(scanner.has_redirected_log().then(|| io.id()));
     }
 
     fn view(&self) {}

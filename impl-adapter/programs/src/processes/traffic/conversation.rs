@@ -86,11 +86,6 @@ impl Conversation {
         matches!(self.state, State::Undecoded(_))
     }
 
-    /// The name of the protocol; empty if the connection is not decoded.
-    pub(super) fn protocol(&self) -> &'static str {
-        if let State::Decoded(decoder) = &self.state { decoder.name() } else { "" }
-    }
-
     /// The label of a packet with this size and these messages. Only a readable one has a colon.
     pub(super) fn label(&self, size: usize, messages: &[Message]) -> String {
         let protocol = match &self.state {

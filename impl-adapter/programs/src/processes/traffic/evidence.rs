@@ -1,96 +1,34 @@
-//! Decides what the requests of a test command have shown. Only a successful response to a request that uses the
-//! service is evidence. A service that cannot do its work still completes handshakes, and still returns errors.
+//! Decides what the statuses of the responses to a test command prove. They can prove that its requests failed. A
+//! success proves less, since a service that cannot do its work still completes handshakes and health checks. Control
+//! cases and the effects of requests show the rest.
 
 use schism::behaviour::{Account, Entry, Topic};
 use schism::secrets::Secrets;
-use schism::traffic::{LOGIN, PREPARE};
 use schism::{NodeId, Time};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A run of a test counts further kinds of request as one.
 const KINDS_MAX: usize = 32;
 const OTHER_KINDS: &str = "other requests";
 
-/// The commands that only manage a session or a transaction, or ask whether the server is there.
-const REDIS_ROUTINE: [&str; 14] = [
-    "HELLO", "AUTH", "CLIENT", "SELECT", "COMMAND", "INFO", "PING", "ECHO", "QUIT", "RESET",
-    "MULTI", "DISCARD", "WATCH", "UNWATCH",
-];
-const POSTGRES_ROUTINE: [&str; 15] = [
-    LOGIN,
-    PREPARE,
-    "BEGIN",
-    "START",
-    "COMMIT",
-    "END",
-    "ROLLBACK",
-    "ABORT",
-    "SAVEPOINT",
-    "RELEASE",
-    "SET",
-    "RESET",
-    "SHOW",
-    "DISCARD",
-    "DEALLOCATE",
-];
-/// The usual names of the pages for health checks.
-const HEALTH_PAGES: [&str; 10] = [
-    "health",
-    "healthz",
-    "healthcheck",
-    "livez",
-    "liveness",
-    "ready",
-    "readyz",
-    "readiness",
-    "ping",
-    "up",
-];
-/// The other segments that the paths of such pages have, as in `/api/v1/health/live`.
-const HEALTH_FOLDERS: [&str; 12] = [
-    "",
-    "-",
-    "api",
-    "actuator",
-    "internal",
-    "management",
-    "q",
-    "sys",
-    "status",
-    "check",
-    "live",
-    "startup",
-];
-
-/// Whether a path is that of a health check. `/patients/*/health` and `/votes/up` are not.
-fn is_health_path(path: &str) -> bool {
-    let segments = || path.split('/').map(|segment| segment.trim_start_matches('_'));
-    let is_page = |segment: &str| HEALTH_PAGES.contains(&segment);
-    let is_version = |segment: &str| matches!(segment.as_bytes(), [b'v', b'0'..=b'9']);
-    segments().any(is_page)
-        && segments().all(|it| is_page(it) || is_version(it) || HEALTH_FOLDERS.contains(&it))
+/// The purpose of a kind of request, as far as the protocol itself defines it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Intent {
+    /// It has a safe method of HTTP (RFC 9110, section 9.2.1). A status such as 404 is then an answer, too.
+    Read,
+    /// It has another method of HTTP.
+    Change,
+    Unspecified,
 }
 
-pub(super) fn is_routine_statement(kind: &str) -> bool {
-    is_routine("PostgreSQL", kind)
-}
-
-/// Whether a service can serve this kind of request without doing any of its work.
-fn is_routine(protocol: &str, kind: &str) -> bool {
-    let (verb, path) = kind.split_once(' ').unwrap_or((kind, ""));
-    match (protocol, verb) {
-        ("Redis", _) => REDIS_ROUTINE.contains(&verb),
-        ("PostgreSQL", _) => POSTGRES_ROUTINE.contains(&verb),
-        (_, "GET" | "HEAD") => is_health_path(path),
-        (_, "gRPC") => path.starts_with("/grpc.health.") || path.starts_with("/grpc.reflection."),
-        _ => verb == "OPTIONS",
+impl Intent {
+    fn of(kind: &str) -> Intent {
+        match kind.split_once(" /").map(|(method, _)| method) {
+            Some("GET" | "HEAD" | "OPTIONS" | "TRACE") => Intent::Read,
+            Some("gRPC") | None => Intent::Unspecified,
+            Some(_) => Intent::Change,
+        }
     }
-}
-
-/// Whether a request only fetches a fixed path. A health check of any name looks like this.
-fn is_fixed_read(kind: &str) -> bool {
-    kind.split_once(" /")
-        .is_some_and(|(verb, path)| matches!(verb, "GET" | "HEAD") && !path.contains('*'))
 }
 
 /// Whether a status of HTTP, gRPC, PostgreSQL or Redis says that the request was carried out.
@@ -107,6 +45,7 @@ pub(in crate::processes) struct Judging<'a> {
     /// The key `expected-errors`.
     pub expected_errors: &'a [String],
     pub first_fault: Option<Time>,
+    pub last_fault: Option<Time>,
 }
 
 impl Judging<'_> {
@@ -124,63 +63,67 @@ impl Judging<'_> {
         self.first_fault.is_none_or(|fault| time < fault)
     }
 
-    fn expects(&self, kind: &str, status: &str) -> bool {
-        let forms = [kind, status, &format!("{kind} {status}")];
-        self.expected_errors.iter().any(|it| forms.contains(&it.trim()))
+    pub(super) fn precedes_last_fault(&self, time: Time) -> bool {
+        self.last_fault.is_some_and(|fault| time <= fault)
     }
+
+    fn is_served(&self, kind: &str, status: &str) -> bool {
+        let forms = [kind, status, &format!("{kind} {status}")];
+        is_success(status) || self.expected_errors.iter().any(|it| forms.contains(&it.trim()))
+    }
+}
+
+/// One response to a test.
+pub(super) struct Response<'a> {
+    pub status: &'a str,
+    pub is_server_error: bool,
+    /// Whether the server has written a file or called another node since the request.
+    pub has_effect: bool,
+    pub at: Time,
 }
 
 /// The responses with one status to one kind of request at one node.
 struct Responses {
     count: u64,
     first: Time,
+    /// The position of the last one among all responses to its test.
+    last: u64,
     is_server_error: bool,
-    is_routine: bool,
+    has_effect: bool,
 }
 
 /// The traffic of one run of a test command.
 #[derive(Default)]
 pub(super) struct TestRequests {
     pub has_connected: bool,
-    /// Whether it has sent a request that is not routine.
-    has_asked: bool,
-    /// Whether one of these was no [fixed read](is_fixed_read). Such reads are no evidence then.
-    has_asked_for_work: bool,
     /// Whether it has exchanged data that is no request with a response, or that could not be decoded.
     pub has_other_data: bool,
+    pub has_undecoded_data: bool,
     /// By the server, the kind of request and the status.
     responses: BTreeMap<(NodeId, String, String), Responses>,
-    /// For each server and kind of request, the time of the first one. `None` once any has had a response.
-    unanswered: BTreeMap<(NodeId, String), Option<Time>>,
+    response_count: u64,
+    /// For each server and kind of request, the time of the first one, and whether any has had a response.
+    requests: BTreeMap<(NodeId, String), (Time, bool)>,
 }
 
 impl TestRequests {
-    pub(super) fn note_request(
-        &mut self,
-        (server, protocol, kind): (NodeId, &str, &str),
-        at: Time,
-    ) {
-        if is_routine(protocol, kind) {
-            return;
-        }
-        self.has_asked = true;
-        self.has_asked_for_work |= !is_fixed_read(kind);
-        if self.unanswered.len() < KINDS_MAX {
-            self.unanswered.entry((server, kind.to_owned())).or_insert(Some(at));
+    pub(super) fn has_asked(&self) -> bool {
+        self.has_other_data || !self.requests.is_empty()
+    }
+
+    pub(super) fn note_request(&mut self, server: NodeId, kind: &str, at: Time) {
+        if self.requests.len() < KINDS_MAX {
+            self.requests.entry((server, kind.to_owned())).or_insert((at, false));
         }
     }
 
     /// Notes that a request has had a response of any form.
     pub(super) fn note_answer(&mut self, server: NodeId, kind: String) {
-        self.unanswered.entry((server, kind)).and_modify(|first| *first = None);
+        self.requests.entry((server, kind)).and_modify(|(_, is_answered)| *is_answered = true);
     }
 
-    pub(super) fn note_response(
-        &mut self,
-        (server, protocol, kind): (NodeId, &str, String),
-        (status, is_server_error, at): (&str, bool, Time),
-    ) {
-        let is_routine = is_routine(protocol, &kind);
+    pub(super) fn note_response(&mut self, server: NodeId, kind: String, response: &Response<'_>) {
+        let Response { status, is_server_error, has_effect, at } = *response;
         self.note_answer(server, kind.clone());
         let mut key = (server, kind, status.to_owned());
         if key.1.is_empty()
@@ -188,66 +131,83 @@ impl TestRequests {
         {
             OTHER_KINDS.clone_into(&mut key.1);
         }
-        let new = Responses { count: 0, first: at, is_server_error, is_routine };
+        self.response_count += 1;
+        let new = Responses { count: 0, first: at, last: 0, is_server_error, has_effect };
         let responses = self.responses.entry(key).or_insert(new);
         responses.count += 1;
-        responses.is_routine &= is_routine;
+        responses.last = self.response_count;
+        responses.has_effect |= has_effect;
+    }
+
+    /// See [`OwnChecks::early_requests`](schism::trace::OwnChecks::early_requests).
+    pub(super) fn add_early_requests(
+        &self,
+        all: &mut BTreeMap<String, bool>,
+        judging: &Judging<'_>,
+    ) {
+        for ((_, kind, status), responses) in &self.responses {
+            if judging.precedes_last_fault(responses.first) {
+                *all.entry(judging.name_of_kind(kind)).or_default() |=
+                    judging.is_served(kind, status);
+            }
+        }
+    }
+
+    /// Whether a success shows that the test was served. If some kind of request has always failed, the others may
+    /// only have prepared it. They count then if they have changed something, or if the test has gone on with them.
+    fn is_served(&self, judging: &Judging<'_>) -> bool {
+        let all = self
+            .responses
+            .iter()
+            .map(|((_, kind, status), it)| (kind, judging.is_served(kind, status), it));
+        let successes = all.clone().filter(|(_, is_served, _)| *is_served);
+        let served_kinds: BTreeSet<&String> = successes.clone().map(|(kind, ..)| kind).collect();
+        let failures = all.filter(|(kind, _, it)| match it.is_server_error {
+            _ if served_kinds.contains(kind) => false,
+            true => judging.precedes_faults(it.first),
+            false => Intent::of(kind) != Intent::Read,
+        });
+        let last_failure = failures.map(|(.., it)| it.last).max();
+        successes.into_iter().any(|(kind, _, it)| match Intent::of(kind) {
+            Intent::Read => last_failure.is_none(),
+            Intent::Change => true,
+            Intent::Unspecified => it.has_effect || Some(it.last) > last_failure,
+        })
     }
 
     /// Adds the counts of [`Topic::Request`] and [`Topic::Reach`] for the test with this name.
     pub(super) fn add_to(self, account: &mut Account, name: &str, judging: &Judging<'_>) {
         // A request may wait for an event by design, so this is only a caution.
-        for ((server, kind), first) in &self.unanswered {
-            if first.is_some_and(|first| judging.precedes_faults(first)) {
+        for ((server, kind), (first, is_answered)) in &self.requests {
+            if !is_answered && judging.precedes_faults(*first) {
                 let entry = Entry { note: Some("no response".to_owned()), ..Entry::once(false) };
                 account.add(Topic::Request, &judging.name_of_request(kind, *server), &entry);
             }
         }
-        let (mut has_succeeded, mut shortfalls) = (self.has_other_data, BTreeMap::new());
-        let mut fixed_read = None;
+        let has_succeeded = self.has_other_data || self.is_served(judging);
+        let has_waited = self.requests.values().any(|(_, is_answered)| !is_answered);
+        let mut shortfalls = BTreeMap::new();
         for ((server, kind, status), responses) in self.responses {
-            let Responses { count, first, is_server_error, is_routine } = responses;
-            let is_served = is_success(&status) || judging.expects(&kind, &status);
-            let request = judging.name_of_request(&kind, server);
-            let server = (judging.name_of)(server);
-            let (rank, shortfall) = match (is_served, is_server_error) {
-                (false, true) => (0, format!("server errors, such as {status} from {server}")),
-                (false, false) => (1, format!("errors, such as {status} from {server}")),
-                (true, _) => {
-                    let kind = judging.name_of_kind(&kind);
-                    (2, format!("responses that show nothing, such as that to `{kind}`"))
-                }
+            let Responses { count, first, is_server_error, .. } = responses;
+            let is_served = judging.is_served(&kind, &status);
+            if !is_served {
+                let errors = if is_server_error { "server errors" } else { "errors" };
+                let text = format!("{errors}, such as {status} from {}", (judging.name_of)(server));
+                shortfalls.insert(!is_server_error, text);
+            }
+            let is_unexcused = is_server_error && judging.precedes_faults(first);
+            let entry = Entry {
+                tried: count,
+                completed: if is_served { count } else { 0 },
+                incomplete: (is_unexcused && !is_served).into(),
+                skipped: if is_served || is_server_error { 0 } else { count },
+                note: (!is_served).then_some(status),
             };
-            // A request that hangs is the better explanation.
-            if rank < 2 || !self.has_asked {
-                shortfalls.insert(rank, shortfall);
-            }
-            if !is_routine {
-                has_succeeded |= is_served && !(self.has_asked_for_work && is_fixed_read(&kind));
-                fixed_read =
-                    fixed_read.or((is_served && is_fixed_read(&kind)).then(|| request.clone()));
-                let is_unexcused = is_server_error && judging.precedes_faults(first);
-                let entry = Entry {
-                    tried: count,
-                    completed: if is_served { count } else { 0 },
-                    incomplete: (is_unexcused && !is_served).into(),
-                    skipped: if is_served || is_server_error { 0 } else { count },
-                    note: (!is_served).then_some(status),
-                };
-                account.add(Topic::Request, &request, &entry);
-            }
-        }
-        if has_succeeded {
-            let example = fixed_read.filter(|_| !self.has_asked_for_work && !self.has_other_data);
-            let text = format!(
-                "any request but a read of a fixed path, such as `{}`; a health check shows as much",
-                example.as_deref().unwrap_or_default()
-            );
-            account.count_detection("requests for work", example.is_none(), &text);
+            account.add(Topic::Request, &judging.name_of_request(&kind, server), &entry);
         }
         let note = shortfalls.into_values().next().filter(|_| !has_succeeded);
         let entry = Entry {
-            incomplete: (!has_succeeded && (self.has_asked || note.is_some())).into(),
+            incomplete: (!has_succeeded && (has_waited || note.is_some())).into(),
             skipped: (!has_succeeded && !self.has_connected).into(),
             note,
             ..Entry::once(has_succeeded)
@@ -260,70 +220,73 @@ impl TestRequests {
 mod tests {
     use super::*;
 
-    /// The account of a test with these exchanges. A fault comes before the third. An empty status is no response.
-    fn account(protocol: &str, exchanges: &[(&str, &str)], expected_errors: &[String]) -> Account {
+    /// A test with these exchanges. An empty status is no response, and a status with `!` has had an effect.
+    fn test_with(exchanges: &[(&str, &str)]) -> TestRequests {
         let mut test = TestRequests { has_connected: true, ..TestRequests::default() };
-        for (at, (kind, status)) in (0..).zip(exchanges) {
-            test.note_request((NodeId(1), protocol, kind), Time(at));
-            if status.is_empty() {
-                continue;
+        for (at, (kind, status)) in (0..).map(Time).zip(exchanges) {
+            test.note_request(NodeId(1), kind, at);
+            if !status.is_empty() {
+                let is_server_error = status.starts_with('5') || status.ends_with("OOM");
+                let (has_effect, status) = (status.ends_with('!'), status.trim_end_matches('!'));
+                let response = Response { status, is_server_error, has_effect, at };
+                test.note_response(NodeId(1), (*kind).to_owned(), &response);
             }
-            let is_server_error = status.starts_with('5') || status.ends_with("OOM");
-            test.note_response(
-                (NodeId(1), protocol, (*kind).to_owned()),
-                (status, is_server_error, Time(at)),
-            );
         }
-        let judging = Judging {
+        test
+    }
+
+    /// A fault comes between the third exchange and the fourth.
+    fn judge<T>(expected_errors: &[String], use_it: impl FnOnce(&Judging<'_>) -> T) -> T {
+        use_it(&Judging {
             name_of: &|_| "api".to_owned(),
             secrets: &Secrets::default(),
             expected_errors,
-            first_fault: Some(Time(2)),
-        };
-        let mut account = Account::default();
-        test.add_to(&mut account, "parallel_driver_a", &judging);
-        account
+            first_fault: Some(Time(3)),
+            last_fault: Some(Time(2)),
+        })
     }
 
-    fn gaps(protocol: &str, exchanges: &[(&str, &str)], expected_errors: &[String]) -> String {
-        account(protocol, exchanges, expected_errors).gaps().join("\n")
+    fn account(exchanges: &[(&str, &str)], expected_errors: &[String]) -> Account {
+        let mut account = Account::default();
+        judge(expected_errors, |it| {
+            test_with(exchanges).add_to(&mut account, "parallel_driver_a", it)
+        });
+        account
     }
 
     #[test]
     fn a_request_without_any_response_is_named() {
-        let exchanges = [("GET /orders/*", "200"), ("POST /orders", ""), ("POST /late", "")];
-        let account = account("HTTP", &exchanges, &[]);
+        let list = ("GET /orders/*", "200");
+        let account = account(&[list, list, ("POST /orders", ""), ("POST /late", "")], &[]);
         let failing = account.of(Topic::Request).filter(|(_, entry)| entry.completed == 0);
         assert_eq!(Vec::from_iter(failing.map(|(name, _)| name)), ["POST /orders at api"]);
         assert!(account.gaps().is_empty());
     }
 
     #[test]
-    fn only_a_successful_response_to_real_work_is_evidence() {
+    fn a_success_that_only_prepares_a_failing_request_is_no_evidence() {
         let (list, order) = (("GET /orders", "200"), ("POST /orders", "500"));
-        for (protocol, exchanges, gap) in [
-            ("HTTP", &[list][..], ""),
-            ("HTTP", &[list, ("GET /other", "404")], ""),
-            ("HTTP", &[list, list, order], "got only server errors"),
-            ("HTTP", &[("GET /how-are-you", "200"), ("POST /orders", "401")], "got only errors"),
-            ("HTTP", &[list, ("GET /orders/*", "404")], "got only errors"),
-            ("HTTP", &[("POST /orders", "307")], "got only errors"),
-            ("HTTP", &[list, order, ("POST /orders", "201")], ""),
-            ("HTTP", &[list, order], "`POST /orders at api` always got a server error"),
-            ("HTTP", &[("GET /orders", "404"), ("POST /orders", "401")], "got only errors"),
-            ("HTTP", &[("GET /api/health", "200")], "responses that show nothing"),
-            ("HTTP", &[("GET /actuator/health/liveness", "200")], "responses that show nothing"),
-            ("HTTP", &[("GET /patients/*/health/records/*", "200")], ""),
-            ("HTTP", &[("GET /patients/*/health", "200")], ""),
-            ("HTTP", &[("GET /orders/ready", "200")], ""),
-            ("HTTP", &[("GET /health/db", "200"), ("POST /orders", "401")], "got only errors"),
-            ("HTTP", &[("POST /token/issue", "200"), ("POST /token/refresh", "500")], "always got"),
-            ("HTTP/2", &[("gRPC /grpc.health.v1.Health/Check", "gRPC OK")], "show nothing"),
-            ("Redis", &[("HELLO", "ok"), ("SET", "error OOM")], "only server errors"),
-            ("Redis", &[("SET", "ok")], ""),
-            ("PostgreSQL", &[("SET", "ok"), ("BEGIN", "ok"), ("INSERT t", "error 42P01")], "42P01"),
+        let missing = ("INSERT t", "error 42P01");
+        for (exchanges, gap) in [
+            (&[list][..], ""),
+            (&[list, ("GET /orders/*", "404")], ""),
+            (&[list, list, list, order], ""),
+            (&[list, order], "got only server errors"),
+            (&[("GET /how-are-you", "200!"), ("POST /orders", "401")], "got only errors"),
+            (&[("POST /orders", "401"), list], "got only errors"),
+            (&[("POST /orders", "307")], "got only errors"),
+            (&[("POST /orders", "")], "got no response"),
+            (&[list, order, ("POST /orders", "201")], ""),
+            (&[("POST /orders", "201"), ("POST /invalid", "400")], ""),
+            (&[("GET /orders", "404")], "got only errors"),
+            (&[("POST /token/issue", "200"), ("POST /token/refresh", "500")], "always got"),
+            (&[("HELLO", "ok"), ("SET", "error OOM")], "only server errors"),
+            (&[("CLIENT", "error ERR"), ("SET", "ok")], ""),
+            (&[("INCR", "ok"), ("INCR", "error ERR")], ""),
+            (&[("SELECT", "ok"), ("BEGIN", "ok"), missing], "42P01"),
+            (&[("INSERT orders", "ok!"), missing], ""),
         ] {
-            let found = gaps(protocol, exchanges, &[]);
+            let found = account(exchanges, &[]).gaps().join("\n");
             assert!(
                 found.contains(gap) && found.is_empty() == gap.is_empty(),
                 "{exchanges:?}: {found}"
@@ -332,11 +295,19 @@ mod tests {
     }
 
     #[test]
-    fn a_pass_says_if_the_tests_only_read_fixed_paths() {
-        for (kind, is_named) in [("GET /status", true), ("GET /orders/*", false)] {
-            let warnings = format!("{:?}", account("HTTP", &[(kind, "200")], &[]).warnings());
-            assert_eq!(warnings.contains("such as `GET /status at api`"), is_named, "{warnings}");
-        }
+    fn requests_after_the_last_fault_are_not_early() {
+        let test = test_with(&[
+            ("PUT /a", "201"),
+            ("PUT /b", "403"),
+            ("PUT /a", "500"),
+            ("GET /a", "200"),
+        ]);
+        let mut early = BTreeMap::new();
+        judge(&[], |judging| test.add_early_requests(&mut early, judging));
+        assert_eq!(
+            Vec::from_iter(early),
+            [("PUT /a".to_owned(), true), ("PUT /b".to_owned(), false)]
+        );
     }
 
     #[test]
@@ -347,8 +318,8 @@ mod tests {
             ("POST /crash 500", true),
             ("POST /crash 502", false),
         ] {
-            let found = gaps("HTTP", &[("POST /crash", "500")], &[expected.to_owned()]);
-            assert_eq!(found.is_empty(), is_enough, "{expected}: {found}");
+            let found = account(&[("POST /crash", "500")], &[expected.to_owned()]).gaps();
+            assert_eq!(found.is_empty(), is_enough, "{expected}: {found:?}");
         }
     }
 }

@@ -79,8 +79,8 @@ pub(super) struct Message {
     /// A request and its response have the same number.
     pub exchange: u64,
     pub part: Part,
-    /// If a request has several statements and its kind is that of a routine one, the kind of one that does work.
-    pub work: Option<String>,
+    /// Whether it is a response that the protocol gives whatever becomes of the work, such as `QUEUED` in Redis.
+    pub is_formality: bool,
     pub content: Content,
 }
 
@@ -122,9 +122,14 @@ impl Messages {
         self.list.push(Message {
             exchange,
             part,
-            work: None,
+            is_formality: false,
             content: content.unwrap_or_default(),
         });
+    }
+
+    /// Sets [`Message::is_formality`] for the last message.
+    pub(super) fn set_formality(&mut self, is_formality: bool) {
+        self.list.last_mut().into_iter().for_each(|it| it.is_formality = is_formality);
     }
 
     /// Hides the data of the responses to all requests so far.

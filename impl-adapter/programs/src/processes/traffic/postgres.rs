@@ -3,7 +3,6 @@
 
 mod values;
 
-use super::evidence::is_routine_statement;
 use super::message::{CONTENT_MAX, Decoder, Messages, Obstacle, Part, Side};
 use super::message::{keep_start, masked_if, name_or_wildcard, text_or_size};
 use bytes::{Buf, Bytes, BytesMut};
@@ -33,6 +32,8 @@ pub(super) struct Postgres {
     /// Whether the last request ended with a `Sync`, and whether the next `Sync` belongs to it, too.
     has_synced: bool,
     skips_sync: bool,
+    /// Whether the last response has left a transaction that can only be rolled back.
+    is_aborted: bool,
     request: Request,
     response: Response,
     /// Only updated if the content of messages is kept.
@@ -45,8 +46,6 @@ pub(super) struct Postgres {
 struct Request {
     /// That of the last statement.
     kind: Option<String>,
-    /// The kind of the first statement that is not routine.
-    work: Option<String>,
     text: Vec<u8>,
     data: Vec<u8>,
     is_secret: bool,
@@ -101,11 +100,7 @@ fn take_string(body: &mut &[u8]) -> String {
 impl Request {
     /// `values` describes the parameters of the statement.
     fn add(&mut self, sql: &str, values: &str, out: &Messages) {
-        let mut kinds = statement_kinds(sql);
-        if self.work.is_none() {
-            self.work = kinds.iter().find(|it| *it != "*" && !is_routine_statement(it)).cloned();
-        }
-        let last = kinds.pop().unwrap_or_else(|| "*".to_owned());
+        let last = statement_kinds(sql).pop().unwrap_or_else(|| "*".to_owned());
         let separator = if self.kind.replace(last).is_some() { "; " } else { "" };
         if !out.keeps_content {
             return;
@@ -159,13 +154,9 @@ impl Postgres {
         if out.keeps_content {
             self.types.end_request();
         }
-        let Request { kind, work, text, data, is_secret } = std::mem::take(&mut self.request);
-        let work = work.filter(|_| kind.as_deref().is_some_and(is_routine_statement));
+        let Request { kind, text, data, is_secret } = std::mem::take(&mut self.request);
         let describe = || [text, data].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
         out.add(Side::Client, Part::Request { kind: kind.unwrap_or_default() }, describe);
-        if let Some(request) = out.list.last_mut() {
-            request.work = work;
-        }
         if is_secret {
             out.expect_secret();
         }
@@ -178,7 +169,12 @@ impl Postgres {
         }
         let response = &mut self.response;
         match frame[0] {
-            b'Z' => self.end_response(false, out),
+            b'Z' => {
+                let was_aborted =
+                    std::mem::replace(&mut self.is_aborted, frame.get(5) == Some(&b'E'));
+                self.end_response(false, out);
+                out.set_formality(was_aborted);
+            }
             b'D' if out.keeps_content && response.rows.len() < CONTENT_MAX => {
                 keep_start(
                     &mut response.rows,

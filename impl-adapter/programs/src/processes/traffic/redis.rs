@@ -84,6 +84,19 @@ fn keyword(frame: Option<&Frame>) -> String {
     name_or_wildcard(word.unwrap_or("*")).to_ascii_uppercase()
 }
 
+/// A transaction has failed if each of its commands has.
+fn classify_response(frame: &Frame) -> Part {
+    let results = frame.as_array().unwrap_or(std::slice::from_ref(frame));
+    let Some(error) = results.first().filter(|_| results.iter().all(Frame::is_error)) else {
+        return Part::Response { status: "ok".to_owned(), is_server_error: false };
+    };
+    let code = keyword(Some(error));
+    Part::Response {
+        is_server_error: SERVER_ERRORS.contains(&&*code),
+        status: format!("error {code}"),
+    }
+}
+
 impl Redis {
     fn read_frame(&self, side: Side, input: &mut Bytes) -> Result<Option<Frame>, Obstacle> {
         if side == Side::Client && input[0] != b'*' {
@@ -146,12 +159,7 @@ impl Decoder for Redis {
             }
             Frame::Push(_) | Frame::Attribute(_) => Part::OneWay,
             _ if out.last[1] >= out.last[0] => Part::OneWay,
-            _ if frame.is_error() => {
-                let code = keyword(Some(&frame));
-                let is_server_error = SERVER_ERRORS.contains(&&*code);
-                Part::Response { status: format!("error {code}"), is_server_error }
-            }
-            _ => Part::Response { status: "ok".to_owned(), is_server_error: false },
+            _ => classify_response(&frame),
         };
         let (mut words, mut room) = (Vec::new(), if out.keeps_content { CONTENT_MAX } else { 0 });
         flatten(&frame, &mut words, &mut room);
@@ -159,6 +167,7 @@ impl Decoder for Redis {
         let is_secret = side == Side::Server && has_data && out.is_response_secret();
         let is_exec = matches!(&part, Part::Request { kind } if kind == "EXEC");
         out.add(side, part, || describe(&words, is_secret));
+        out.set_formality(matches!(&frame, Frame::SimpleString(text) if **text == *b"QUEUED"));
         let names_secret = side == Side::Client && words.iter().any(|word| precedes_secret(word));
         self.has_queued_secret |= names_secret;
         if names_secret || (is_exec && self.has_queued_secret) {

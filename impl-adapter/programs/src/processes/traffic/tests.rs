@@ -163,19 +163,19 @@ fn postgres_has_logins_and_prepared_statements() {
 }
 
 #[test]
-fn a_query_that_ends_with_a_routine_statement_counts_as_its_work() {
-    for (query, expected) in [
-        ("BEGIN; INSERT INTO t VALUES (';'); COMMIT", Some("INSERT t")),
-        ("update t set a = 1; reset all;", Some("UPDATE t")),
-        ("DO $$ BEGIN PERFORM f(); END $$", Some("DO")),
-        ("BEGIN; SET a = 1; -- nothing\n; COMMIT", None),
-        ("BEGIN; DELETE FROM t", None),
-    ] {
-        let mut conversation = Conversation::new(5432, false);
-        conversation.feed(Client, b"\0\0\0\x10\0\x03\0\0user\0u\0\0");
-        let messages = conversation.feed(Client, &tagged(&[format!("Q{query}\0").as_bytes()]));
-        assert_eq!(messages[0].work.as_deref(), expected, "{query}");
-    }
+fn the_end_of_a_failed_transaction_and_a_queued_command_are_formalities() {
+    let mut postgres = Conversation::new(5432, false);
+    postgres.feed(Client, b"\0\0\0\x10\0\x03\0\0user\0u\0\0");
+    let responses = postgres.feed(Server, &tagged(&[b"ZI", b"ZT", b"ZE", b"ZI", b"ZI"]));
+    let formalities = Vec::from_iter(responses.iter().map(|it| it.is_formality));
+    assert_eq!(formalities, [false, false, false, true, false]);
+
+    let mut redis = Conversation::new(6379, false);
+    redis.feed(Client, b"*1\r\n$5\r\nMULTI\r\n*1\r\n$4\r\nLSET\r\n*1\r\n$4\r\nEXEC\r\n");
+    let responses = redis.feed(Server, b"+OK\r\n+QUEUED\r\n*1\r\n-ERR no such key\r\n");
+    assert_eq!(Vec::from_iter(responses.iter().map(|it| it.is_formality)), [false, true, false]);
+    let error = Part::Response { status: "error ERR".to_owned(), is_server_error: false };
+    assert_eq!(responses[2].part, error);
 }
 
 #[test]

@@ -45,7 +45,7 @@ impl Write for FirstWord<'_> {
 }
 
 /// The kind of an operation is the first word of its text.
-fn kind_of<'a>(op: &AnyOp, buffer: &'a mut String) -> &'a str {
+pub(super) fn kind_of<'a>(op: &AnyOp, buffer: &'a mut String) -> &'a str {
     buffer.clear();
     let _ = write!(FirstWord(buffer), "{op}");
     if buffer.is_empty() { "operation" } else { buffer }
@@ -173,10 +173,20 @@ fn name_unclaimed_actions(claim: &Nemesis, account: &mut Account) {
 }
 
 fn add_known_failures(failures: &[DistinctFailure], account: &mut Account) {
-    for DistinctFailure { failure, status, cases, file_fails, .. } in failures {
+    for known in failures {
+        let DistinctFailure { failure, status, cases, file_fails, .. } = known;
         if let FailureStatus::Known(reason) = status {
-            let doubt = "; its marked schedule does not fail now, so this may be another bug";
-            let note = Some(format!("{reason}{}", if *file_fails { "" } else { doubt }));
+            let doubt = match &known.marked_faults {
+                _ if !file_fails => {
+                    "; its marked schedule does not fail now, so this may be another bug".to_owned()
+                }
+                Some(faults) if known.has_other_targets => format!(
+                    "; it also occurred without {faults}, so that may be another bug. `schism shrink` \
+                     saves the file again, and its mark then covers only those faults"
+                ),
+                _ => String::new(),
+            };
+            let note = Some(format!("{reason}{doubt}"));
             let runs = cases + u64::from(*file_fails);
             let entry = Entry { tried: runs, completed: runs, note, ..Entry::default() };
             account.add(Topic::Known, &format!("`{failure}`"), &entry);

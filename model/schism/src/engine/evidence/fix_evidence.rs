@@ -1,17 +1,20 @@
 //! Records what a failing run relied on, and decides whether a later run that passes has all of it. If the detector is
-//! gone, its facts no longer arrive, or the requests no longer succeed, the pass says nothing about a fix.
+//! gone, its facts no longer arrive, or the requests no longer succeed, the pass says nothing about a fix. Nor does the
+//! pass of a system that has not changed.
 
-use super::account::{count_facts, needs_of_run, run_account};
-use super::instrumentation::{Instrumentation, instrumentation};
+use super::account::{count_facts, kind_of, needs_of_run, run_account};
+use super::instrumentation::{UNDEFINED_BEHAVIOUR, instrumentation};
 use crate::engine::subject::Subject;
 use schism_core::availability::AVAILABLE;
 use schism_core::fact::Fact;
-use schism_core::fault::Fault;
+use schism_core::fault::{Fault, TestKind};
 use schism_core::schedule::{Action, Schedule};
-use schism_core::warning::WarningKind;
+use schism_core::warning::{Warning, WarningKind};
+use schism_history::history::{Operation, Outcome};
 use schism_history::masks::may_be_same_name;
 use schism_history::verdict::{
-    CRASH, Failure, LOST_WRITE_OF_WRITER, NODE_EXIT, SANITIZER_REPORT, Verdict,
+    CRASH, FATAL_LINE, Failure, LOST_WRITE_OF_WRITER, NODE_EXIT, SANITIZER_REPORT, Verdict,
+    message_pattern,
 };
 use schism_properties::judge::membership::unprovable_clauses;
 use schism_recording::behaviour::{Account, Entry, Topic};
@@ -20,7 +23,8 @@ use schism_recording::trace::{
     ASSERTION_PROPERTY, Detector, JUDGE_PROPERTY, Recording, TEST_PROPERTY, Trace,
 };
 use schism_reference::{Clause, Needs, SkippedClauses};
-use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
+use schism_search::saved_failure::conditions::SystemDigests;
 use schism_search::saved_failure::{SavedFailure, fields};
 use std::collections::BTreeSet;
 
@@ -40,7 +44,18 @@ const REJECTION: [&str; 2] = ["a success or the status ", " for "];
 const RESULT: &str = "a result of the test ";
 /// The record has at most this number of kinds of request.
 const REQUESTS_MAX: usize = 12;
+/// The start of the entry for a sanitizer, and the entry with which earlier releases named any.
+const BUILD: &str = "a build with ";
 const SANITIZER: &str = "a build with a sanitizer";
+const EFFECT: &str = "a request that makes a service write a file or call another service";
+
+/// Pairs of a property and a stronger one, which every run that breaks the first breaks too.
+const STRONGER: [(&str, &str); 4] = [
+    ("keeps writes", "linearizable"),
+    ("eventual", "linearizable"),
+    ("sequential", "linearizable"),
+    ("at-least-once", "exactly-once"),
+];
 
 /// The detector of a failure's clause in the target file of this run, if that clause needs one.
 fn detector<'a>(failure: &Failure, trace: &'a Trace<AnyNode>) -> Option<&'a Detector> {
@@ -76,6 +91,27 @@ fn successes(trace: &Trace<AnyNode>) -> BTreeSet<String> {
     let entries = account.of(Topic::Operation).chain(account.of(Topic::Request));
     let names = entries.filter(|(_, entry)| entry.completed > 0).map(|(name, _)| name);
     names.map(|name| format!("{SUCCESS}`{}`", kind_of_request(name))).collect()
+}
+
+/// The entries for the kinds of request that the steps of a failing run have relied on. The success of a request after
+/// the last fault may be the bug itself, or a test may have sent it only because it had failed.
+fn required_successes(schedule: &Schedule<AnyOp>, trace: &Trace<AnyNode>) -> BTreeSet<String> {
+    if trace.remarks.programs.is_none() {
+        return successes(trace);
+    }
+    let faults = schedule.steps.iter().zip(&trace.steps).filter(|(step, _)| super::is_fault(step));
+    let last_fault = faults.filter_map(|(_, record)| Some(record.ran_at?.time)).max();
+    let is_required = |it: &&Operation<AnySpec>| {
+        matches!(it.outcome, Outcome::Ok(_))
+            && (it.is_probe() || Some(it.completed.time) <= last_fault)
+    };
+    let operations = trace.history.operations.iter().filter(is_required);
+    let operations = operations.map(|it| kind_of(&it.op, &mut String::new()).to_owned());
+    let requests =
+        trace.remarks.own_checks.early_requests.iter().filter(|(_, is_served)| **is_served);
+    let kinds = operations.chain(requests.map(|(kind, _)| kind.clone()));
+    let successes = successes(trace);
+    kinds.map(|kind| format!("{SUCCESS}`{kind}`")).filter(|it| successes.contains(it)).collect()
 }
 
 /// Whether two entries differ only in the last segment of a path, which may be an id that consists of letters.
@@ -140,7 +176,8 @@ pub(crate) fn evidence_comments(
         matches!(property.verdict(&observe(trace, schedule.nodes)), Verdict::Fail(it) if it.failure == failure.without_detail())
     });
     let finder = finder.map(|property| format!("# {FOUND_BY} {}\n", property.name()));
-    let requests = successes(trace).into_iter().take(REQUESTS_MAX);
+    let effect = trace.remarks.own_checks.has_early_effect.then(|| EFFECT.to_owned());
+    let requests = required_successes(schedule, trace).into_iter().take(REQUESTS_MAX).chain(effect);
     let requests = requests.chain(rejections(failure, trace).into_iter().take(REQUESTS_MAX));
     let needs = inputs(subject, failure, trace).into_iter().chain(requests);
     let needs = needs.map(|input| format!("# {NEEDS}  {input}\n"));
@@ -150,6 +187,7 @@ pub(crate) fn evidence_comments(
         .chain((groups > 1).then(|| format!("# {NEEDS_GROUPS} {groups}\n")))
         .chain(failed.map(|(name, _)| format!("# {FAILED_ACTION} {name}\n")))
         .chain(finder)
+        .chain(subject.digests().map(SystemDigests::comments))
         .collect()
 }
 
@@ -166,7 +204,8 @@ pub(crate) fn missing_check(
     }
     if !is_checked_by_runner(subject, failure, schedule) {
         let name = fields(&saved.text, FOUND_BY).next().unwrap_or_else(|| property_name(failure));
-        let mut judges = subject.properties.iter().filter(|it| it.name() == name).peekable();
+        let covers = |other: &str| other == name || STRONGER.contains(&(name, other));
+        let mut judges = subject.properties.iter().filter(|it| covers(it.name())).peekable();
         if judges.peek().is_none() {
             // The runner of a user can report failures under any name.
             let is_known = subject.programs.is_some() || subject.capabilities().controls_events();
@@ -191,16 +230,6 @@ pub(crate) fn missing_check(
     if let Some(input) = input.as_deref().or_else(rejection) {
         return Some(format!("it failed `{failure}`, and this run lacks {input}"));
     }
-    if let Some(command) = changed_test(subject, (saved, failure)) {
-        return Some(format!(
-            "it failed `{failure}`, and of its programs only {command} has changed, which may no longer detect the bug"
-        ));
-    }
-    let is_exit = [CRASH, NODE_EXIT].contains(&failure.wide_clause());
-    let mut warnings = trace.remarks.warnings.iter();
-    if let Some(hidden) = warnings.find(|it| it.kind == WarningKind::HiddenCrash && is_exit) {
-        return Some(format!("it failed `{failure}`, and now `restart` hides a crash: {hidden}"));
-    }
     let (name, entry) = account.of(Topic::Action).find(|(name, entry)| {
         entry.completed < entry.tried && !fields(&saved.text, FAILED_ACTION).any(|it| it == *name)
     })?;
@@ -208,14 +237,70 @@ pub(crate) fn missing_check(
     Some(format!("the failure needs the action {name}, which did not succeed: {error}"))
 }
 
-/// The failed test command, if it is the only program that has changed, and has no report that shows its results.
-fn changed_test<'a>(
+/// Why this passing run shows no fix, whatever its neighbours do: the symptom is still there, or the system is the same.
+pub(crate) fn refute_fix(
     subject: &Subject<AnyNode>,
-    (saved, failure): (&SavedFailure, &'a Failure),
-) -> Option<&'a str> {
-    let (command, programs) = (failed_command(failure)?, subject.programs.as_ref()?);
+    saved: &SavedFailure,
+    trace: &Trace<AnyNode>,
+) -> Option<String> {
+    let failure = saved.failure.as_ref()?;
+    let reason = remaining_symptom(failure, trace).or_else(|| match saved.has_digests() {
+        true => unchanged_system(saved.digests()?, subject.digests()?),
+        false => changed_only_tests(subject, saved),
+    })?;
+    Some(format!("it failed `{failure}`, and {reason}"))
+}
+
+/// Describes how a process still ends, or still prints, as it did in a failure that no check reports any more.
+pub(crate) fn remaining_symptom(failure: &Failure, trace: &Trace<AnyNode>) -> Option<String> {
+    let is_exit = [CRASH, NODE_EXIT].contains(&failure.wide_clause());
+    let warnings = &trace.remarks.warnings;
+    if let Some(hidden) = warnings.iter().find(|it| it.kind == WarningKind::HiddenCrash && is_exit)
+    {
+        return Some(format!("now `restart` hides a crash: {hidden}"));
+    }
+    // The function of a backtrace follows the message.
+    let message = |cause: &str| message_pattern(cause.split(" | ").next().unwrap_or_default());
+    let saved = failure.cause().or(is_exit.then_some("")).filter(|_| failure.is_of_process())?;
+    let saved = message(saved);
+    let is_saved = |text: &String| may_be_same_name(&message(text), &saved);
+    let is_in_warning =
+        |it: &&Warning| !saved.is_empty() && it.details.iter().chain([&it.cause]).any(is_saved);
+    if let Some(warning) = warnings.iter().find(is_in_warning) {
+        return Some(format!("that still occurs, as the warning `{}`: {warning}", warning.kind));
+    }
+    let has_ended = trace.remarks.end_messages.iter().any(is_saved);
+    has_ended.then(|| "a process still ends in that way, although the run tolerates it".to_owned())
+}
+
+fn unchanged_system(saved: SystemDigests, now: SystemDigests) -> Option<String> {
+    let change = match saved.checks == now.checks {
+        true => "no known file or key of the system or of its checks has changed",
+        false => {
+            "only its checks have changed, not the system. If the check was wrong, delete the file"
+        }
+    };
+    let advice = "If your fix is in a file that Schism does not see, delete the comment `# system`";
+    (saved.system == now.system).then(|| format!("{change}. {advice}"))
+}
+
+/// The test commands of a file of an earlier release that have changed, and whether all other programs are the same.
+fn changed_tests(subject: &Subject<AnyNode>, saved: &SavedFailure) -> (Vec<String>, bool) {
+    let changed = subject.programs.iter().flat_map(|it| saved.changed_programs(it.files()));
+    let (tests, others): (Vec<String>, Vec<String>) =
+        changed.partition(|name| TestKind::of(name).is_some() || name.starts_with("helper_"));
+    (tests, others.is_empty())
+}
+
+/// Such a file records only programs. A report of TAP or JUnit XML shows that an edited test still gives a result.
+fn changed_only_tests(subject: &Subject<AnyNode>, saved: &SavedFailure) -> Option<String> {
+    let (tests, is_same_system) = changed_tests(subject, saved);
     let has_report = fields(&saved.text, NEEDS).any(|it| it.starts_with(RESULT));
-    (!has_report && saved.differs_only_in(command, programs.files())).then_some(command)
+    let is_found_by_test = saved.failure.as_ref().and_then(failed_command).is_some();
+    (is_found_by_test && is_same_system && !has_report && !tests.is_empty()).then(|| {
+        let tests = tests.join(" and ");
+        format!("of its programs only {tests} has changed, which may no longer detect the bug")
+    })
 }
 
 /// Whether a run finds this failure by itself, without a property.
@@ -236,8 +321,8 @@ fn is_checked_by_runner(
 fn inputs(subject: &Subject<AnyNode>, failure: &Failure, trace: &Trace<AnyNode>) -> Vec<String> {
     match &*failure.property {
         _ if failure.wide_clause() == SANITIZER_REPORT => {
-            let is_built_in = instrumentation(subject) == Instrumentation::Sanitizer;
-            Vec::from_iter(is_built_in.then(|| SANITIZER.to_owned()))
+            let tools = instrumentation(subject).tools.into_iter();
+            tools.filter(|it| can_report(it, failure)).map(|it| format!("{BUILD}{it}")).collect()
         }
         "reference" | JUDGE_PROPERTY => {
             let mut account = Account::default();
@@ -255,12 +340,21 @@ fn inputs(subject: &Subject<AnyNode>, failure: &Failure, trace: &Trace<AnyNode>)
         }
         TEST_PROPERTY => {
             let decided = &trace.remarks.own_checks.decided_tests;
+            let is_decided = |test: &str, name: &String| {
+                may_be_same_name(name, test)
+                    || failure.without_detail().with_detail(name).extends_test_name_of(failure)
+            };
             let test =
-                failure.detail().filter(|test| decided.iter().any(|it| may_be_same_name(it, test)));
+                failure.detail().filter(|test| decided.iter().any(|it| is_decided(test, it)));
             Vec::from_iter(test.map(|test| format!("{RESULT}`{test}`")))
         }
         _ => detector(failure, trace).map(|it| it.uses.clone()).unwrap_or_default(),
     }
+}
+
+/// Whether a sanitizer may be the one that has reported a failure. Only one of them names a line in place of a stack.
+fn can_report(tool: &str, failure: &Failure) -> bool {
+    failure.detail().is_none_or(|place| place.starts_with("at ") == (tool == UNDEFINED_BEHAVIOUR))
 }
 
 const EVALUATION: &str = "an evaluation of that assertion";
@@ -276,13 +370,26 @@ fn missing_input(
     let is_entry = |it: &&str| {
         it.trim_start_matches(SUCCESS).trim_start_matches(RESULT).starts_with('`')
             || [EVALUATION, SANITIZER].contains(it)
+            || it.starts_with(BUILD) && it.ends_with("Sanitizer")
     };
     let (requests, mut recorded): (Vec<&str>, Vec<&str>) =
         fields(&saved.text, NEEDS).filter(is_entry).partition(|it| it.starts_with(SUCCESS));
     let minimum = match &*failure.property {
-        _ if failure.wide_clause() == SANITIZER_REPORT => (requests.is_empty()
-            && instrumentation(subject) == Instrumentation::None)
-            .then_some(SANITIZER),
+        _ if failure.wide_clause() == SANITIZER_REPORT => {
+            let found = instrumentation(subject);
+            let is_needed =
+                recorded.contains(&SANITIZER) || requests.is_empty() && !found.is_incomplete;
+            recorded.retain(|it| *it != SANITIZER);
+            let is_built_in = found.tools.iter().any(|tool| can_report(tool, failure));
+            let lack =
+                if found.tools.is_empty() { SANITIZER } else { "the sanitizer that reported it" };
+            (is_needed && !is_built_in).then_some(lack)
+        }
+        // Other patterns can match the same line.
+        _ if failure.wide_clause() == FATAL_LINE && is_still_fatal(subject, failure) => {
+            recorded.clear();
+            None
+        }
         "reference" => {
             let clause = Clause::of_failure(failure)?;
             let logs = count_judged_logs(failure, trace);
@@ -314,15 +421,46 @@ fn missing_input(
         }
         _ => detector(failure, trace).filter(|it| it.uses.is_empty()).map(|it| it.key),
     };
-    let (inputs, successes) = (inputs(subject, failure, trace), successes(trace));
+    let inputs = inputs(subject, failure, trace);
     let input = recorded.into_iter().find(|needed| !inputs.iter().any(|it| it == needed));
+    input
+        .or(minimum)
+        .or_else(|| missing_request(subject, saved, &requests, trace))
+        .map(str::to_owned)
+}
+
+fn is_still_fatal(subject: &Subject<AnyNode>, failure: &Failure) -> bool {
+    let sources = subject.sources().zip(failure.cause());
+    sources.is_some_and(|(sources, line)| sources.is_fatal_line(failure.service(), line))
+}
+
+/// The first of the entries for `requests` that has not succeeded in a run, or else the effect of any.
+fn missing_request<'a>(
+    subject: &Subject<AnyNode>,
+    saved: &SavedFailure,
+    requests: &[&'a str],
+    trace: &Trace<AnyNode>,
+) -> Option<&'a str> {
+    let (successes, account) = (successes(trace), &trace.remarks.account);
     let is_shown = |needed: &str| {
         let mut new = successes.iter().filter(|it| !requests.contains(&it.as_str()));
         successes.iter().any(|it| may_be_same_name(it, needed))
             || new.any(|it| are_siblings(it, needed))
     };
-    let request = requests.iter().copied().find(|needed| !is_shown(needed));
-    input.or(minimum).or(request).map(str::to_owned)
+    // Earlier releases recorded every request. The same tests show which of them come before the last fault.
+    let early = &trace.remarks.own_checks.early_requests;
+    let lists_all = !saved.has_digests()
+        && account.lacks_client
+        && early.values().any(|is_served| *is_served)
+        && changed_tests(subject, saved).0.is_empty();
+    let is_required = |needed: &str| {
+        let mut entries = early.keys().map(|kind| format!("{SUCCESS}`{kind}`"));
+        !lists_all || entries.any(|it| may_be_same_name(&it, needed) || are_siblings(&it, needed))
+    };
+    let lacks_effect =
+        fields(&saved.text, NEEDS).any(|it| it == EFFECT) && account.has_effect() != Some(true);
+    let request = requests.iter().copied().find(|it| is_required(it) && !is_shown(it));
+    request.or(lacks_effect.then_some(EFFECT))
 }
 
 /// Whether a clause can be broken with the help of this fact. The model checks parts of a clause even if it lacks some

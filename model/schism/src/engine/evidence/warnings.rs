@@ -51,6 +51,7 @@ const fn requirement(kind: WarningKind) -> &'static str {
         WarningKind::UnstableLeader => {
             "simulated runs that report elections and stay without faults for 2 s"
         }
+        WarningKind::WeakChecks => "searches of a target file in virtual time",
         WarningKind::Traffic => "simulated runs that are idle before and long after a fault",
         _ => "runs on the simulated kernel that repeat a fault with idle time in between",
     }

@@ -10,7 +10,7 @@ use crate::engine::subject::Subject;
 use schism_core::campaign::Shard;
 use schism_core::schedule::Schedule;
 use schism_history::error::Error;
-use schism_history::seed::StableHasher;
+use schism_history::seed::{Seed, StableHasher};
 use schism_history::verdict::Failure;
 use schism_recording::trace::Trace;
 use schism_report::explain::{self, format_count, format_number};
@@ -20,6 +20,7 @@ use schism_search::counterexample::Tally;
 use schism_search::failures::SearchStatistics;
 use schism_search::identity::Identity;
 use schism_search::saved_failure::NeighbourResult;
+use std::collections::BTreeSet;
 use std::hash::Hasher;
 use std::path::PathBuf;
 
@@ -64,6 +65,8 @@ pub(crate) struct RunRecord {
 pub(crate) struct SearchRecord {
     /// A digest of all that decides which cases the search has. Its shards have the same one.
     pub key: u64,
+    /// A digest of the programs, if the nodes are any. Only shards with the same one form a search.
+    pub build: Option<u64>,
     pub seed: u64,
     pub shard: Shard,
     /// Number of generated cases of this shard; `None` if only the time is limited.
@@ -141,8 +144,15 @@ pub(crate) fn search_record(subject: &Subject<AnyNode>, settings: &Settings) -> 
     for text in corpus.chain(subject.scenario.as_ref().map(ToString::to_string)) {
         hasher.write(text.as_bytes());
     }
+    let build = subject.programs.as_ref().map(|programs| {
+        let digests = BTreeSet::from_iter(programs.files().iter().map(|file| file.digest.0));
+        // The files that simulated programs have opened depend on the cases of a shard.
+        let named = subject.sources().and_then(|it| it.digests(false));
+        Seed(0).fork_by_hash((digests, named.map(|it| [it.system.0, it.checks.0]))).0
+    });
     SearchRecord {
         key: hasher.finish(),
+        build,
         seed,
         shard: settings.shard,
         planned_cases: settings.own_effort().limit(),

@@ -182,6 +182,7 @@ fn small_cases_json(coverage: SmallCaseCoverage) -> Option<Json> {
 fn search_json(search: &SearchRecord) -> Json {
     object! {
         key: format!("{:016x}", search.key),
+        build: search.build.map(|build| format!("{build:016x}")),
         seed: search.seed,
         shard: search.shard.number(),
         shards: search.shard.count(),
@@ -236,8 +237,12 @@ fn failures_json(checked: &CheckReport) -> Vec<Json> {
 
 /// The parts of an identity that are not in the name.
 fn identity_json(identity: &Identity) -> Json {
+    let hits = identity.faults.hits().iter().map(|hit| {
+        object! { fault: hit.kind.word(), targets: Vec::from_iter(hit.targets.iter().cloned()) }
+    });
     object! {
         needs: identity.faults.words(),
+        hits: Vec::from_iter(hits),
         message: identity.message.map(|digest| format!("{digest:016x}")),
     }
 }

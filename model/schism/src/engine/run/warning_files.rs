@@ -8,7 +8,9 @@ use schism_recording::behaviour::Account;
 
 pub(super) fn save_warnings(engine: &Engine, account: &mut Account) {
     let (subject, settings) = (&engine.subject, &engine.settings);
-    for ((kind, cause), summary) in &mut account.raised.summaries {
+    let summaries = account.raised.summaries.iter_mut();
+    // A warning about the whole search has no schedule.
+    for ((kind, cause), summary) in summaries.filter(|(_, it)| !it.schedule.is_empty()) {
         let name = format!("{kind}-{:08x}", Seed(0).fork_by_hash(cause).0 >> 32);
         let (file, line) =
             write_schedule(subject, settings, ("warnings", &name), &summary.schedule);

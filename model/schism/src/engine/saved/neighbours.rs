@@ -8,7 +8,7 @@ use super::read_saved_files;
 use super::replay::{judge_parsed, replay_parsed};
 use super::variations::{ListResult, try_other_points, try_small_cases};
 use crate::engine::evidence::count_effective_steps;
-use crate::engine::evidence::fix_evidence::missing_check;
+use crate::engine::evidence::fix_evidence::{missing_check, refute_fix, remaining_symptom};
 use crate::engine::execute::Engine;
 use crate::engine::execute::time_limits::{Reruns, run_cases};
 use crate::engine::explain::report::{CheckReport, ReplayResult};
@@ -145,6 +145,8 @@ pub(crate) struct ReplayedRun {
     skipped_claims: usize,
     /// See [`missing_check`].
     gap: Option<String>,
+    /// See [`refute_fix`].
+    refutation: Option<String>,
     /// Whether it has missed a claim that the target file made when the failure was saved, and now withdraws.
     misses_withdrawn_claim: bool,
 }
@@ -160,6 +162,7 @@ impl ReplayedRun {
             events: trace.counts.events,
             skipped_claims: count_skipped_claims(file, (file.1, trace)),
             gap: missing_check(subject, file, trace),
+            refutation: refute_fix(subject, file.0, trace),
             misses_withdrawn_claim: trace.remarks.misses_withdrawn_claim()
                 && subject.availability.is_none()
                 && file.0.failure.is_some()
@@ -208,8 +211,14 @@ pub(crate) fn verify_fix(
         let result = ReplayResult::Unknown(reason.to_owned());
         return FixVerdict { result, neighbours: None, lacks_check: true };
     }
+    let has_passed = matches!(result, ReplayResult::Passes { .. });
     let (result, neighbours) = try_neighbours(engine, file, path, result, &mut run);
-    let gap = run.gap.filter(|_| matches!(result, ReplayResult::Passes { .. }));
+    let gap = match result {
+        ReplayResult::Passes { .. } => run.gap.or(run.refutation),
+        // Neighbours with the symptom have no verdict.
+        ReplayResult::Unknown(_) if has_passed => run.refutation,
+        _ => None,
+    };
     FixVerdict {
         lacks_check: gap.is_some(),
         result: gap.map_or(result, ReplayResult::Unknown),
@@ -255,10 +264,14 @@ pub(crate) fn run_neighbours(
     let case = move |outcomes: &mut Vec<(u64, Outcome)>, number: u64| {
         let (subject, runs) = &*context;
         let is_wanted = |it: &Failure| runs.wanted.as_ref().is_none_or(|w| it.matches_saved(w));
+        let has_symptom = |trace: &Trace<AnyNode>| {
+            runs.wanted.as_ref().is_some_and(|it| remaining_symptom(it, trace).is_some())
+        };
         let run = || {
             let listed = runs.listed.get(number as usize).cloned();
             let schedule = listed.unwrap_or_else(|| neighbour(&runs.centre, number, runs.seed));
             match subject.run_and_judge(&schedule) {
+                (trace, RunVerdict::Held) if has_symptom(&trace) => Outcome::Unknown,
                 (trace, RunVerdict::Held) => {
                     let gap = runs
                         .saved

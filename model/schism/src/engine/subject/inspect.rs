@@ -6,7 +6,7 @@ use schism_core::schedule::Schedule;
 use schism_history::error::Error;
 use schism_recording::trace::Recording;
 use schism_search::any_node::{AnyNode, AnyOp};
-use schism_search::saved_failure::conditions::ProgramFile;
+use schism_search::saved_failure::conditions::{ProgramFile, SystemDigests};
 use schism_simulator::{InspectedNode, Inspection, InspectionResult, RunMode};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -21,6 +21,16 @@ pub trait Sources: Send + Sync {
     /// The files below a folder that hold a password or a private key. Passwords are known from the target file, and from their
     /// names in the `scripts`, which are among the files.
     fn find_passwords(&self, folder: &Path, scripts: &[PathBuf]) -> Vec<PathBuf>;
+
+    /// The digests for a saved failure, if the system can be told from its checks. Call it after a run.
+    fn digests(&self, _is_virtual: bool) -> Option<SystemDigests> {
+        None
+    }
+
+    /// Whether a line is declared fatal for a service, or for all if there is none.
+    fn is_fatal_line(&self, _service: Option<&str>, _line: &str) -> bool {
+        false
+    }
 }
 
 /// The real files behind the programs of a check. All paths are absolute.
@@ -85,6 +95,11 @@ impl Subject<AnyNode> {
     #[must_use]
     pub fn sources(&self) -> Option<&dyn Sources> {
         self.programs.as_ref()?.sources.as_deref()
+    }
+
+    /// See [`Sources::digests`].
+    pub(crate) fn digests(&self) -> Option<SystemDigests> {
+        self.sources()?.digests(!self.capabilities().is_real_time)
     }
 }
 

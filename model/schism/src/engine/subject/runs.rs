@@ -12,6 +12,7 @@ use schism_core::warning::WarningKind;
 use schism_history::verdict::Verdict;
 use schism_recording::observation::{Observation, observe};
 use schism_recording::trace::{End, Trace};
+use schism_search::identity::fault_hits;
 use schism_simulator::{LoopIteration, Op, PausedRun, Recording, RunState};
 use std::sync::PoisonError;
 
@@ -40,6 +41,19 @@ impl<N: Node> Subject<N> {
 
     /// The first half of [`Subject::run_with`].
     pub(crate) fn run_unjudged(
+        &self,
+        schedule: &Schedule<Op<N>>,
+        recording: Recording,
+        mode: RunMode<'_>,
+    ) -> Trace<N> {
+        let mut trace = self.execute(schedule, recording, mode);
+        if self.programs.is_some() {
+            trace.remarks.fault_hits = fault_hits(schedule, &trace.steps);
+        }
+        trace
+    }
+
+    fn execute(
         &self,
         schedule: &Schedule<Op<N>>,
         recording: Recording,

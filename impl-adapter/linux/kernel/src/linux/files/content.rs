@@ -63,8 +63,11 @@ pub(crate) struct OpenFile {
 impl OpenFile {
     /// Whether its name ends with a dot and this id.
     pub(crate) fn is_named_after(&self, process: i32) -> bool {
-        let suffix = self.path.rsplit(|byte| *byte == b'.').next().unwrap_or_default();
-        str::from_utf8(suffix).is_ok_and(|suffix| suffix.parse() == Ok(process))
+        let name = self.path.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
+        // The option `log_suffix` appends any text.
+        let numbers = name.split(|byte| *byte == b'.').skip(1);
+        let mut numbers = numbers.filter_map(|part| part.split(|it| !it.is_ascii_digit()).next());
+        numbers.any(|digits| str::from_utf8(digits).is_ok_and(|it| it.parse() == Ok(process)))
     }
 
     pub(crate) fn position(&self) -> CallResult<i64> {

@@ -20,6 +20,9 @@ use schism_linux_kernel::{Ending, ErrorExit, ProcessRole};
 use schism_linux_node::Defect;
 use std::time::Duration;
 
+/// The time after which a control case starts a service again that has ended.
+const CONTROL_RESTART: Duration = Duration::from_secs(2);
+
 /// In words, such as `exit status: 1`. `None` if the kernel has given up.
 fn describe_ending(ending: Ending) -> Option<String> {
     match ending {
@@ -90,8 +93,7 @@ impl SystemHarness {
     ) {
         let situation = Some(match exit.role {
             ProcessRole::Main => Situation::Stop,
-            ProcessRole::Worker => Situation::Worker(&exit.program),
-            ProcessRole::Helper => Situation::Helper(&exit.program),
+            ProcessRole::Worker | ProcessRole::Helper => Situation::Child(&exit.program),
         });
         let status = &describe_ending(exit.ending).unwrap_or_default();
         let printed = &printable(&exit.last_output);
@@ -146,6 +148,9 @@ impl SystemHarness {
         for (node, _, defect) in self.observations.defects.take() {
             self.keep_defect(node, defect, end);
         }
+        for (node, defect) in self.observations.open_reports.take() {
+            self.keep_defect(node, defect, end);
+        }
         self.observations.first_defect.get().cloned()
     }
 
@@ -175,6 +180,11 @@ impl SystemHarness {
         let is_orderly = matches!(ending, Ending::Status(_)) && crash.is_none();
         if self.state.borrow().actions[node.index()].may_exit && is_orderly {
             return take_down(run);
+        }
+        // A control case restarts all services at once, although some cannot start before others.
+        if run.trace().remarks.has_forgotten_data && is_current {
+            self.state.borrow_mut().exited.push(node);
+            return run.take_down_for(node, CONTROL_RESTART);
         }
         let is_excused = self.has_bad_files(run, node, stage, crash.as_ref());
         let (system, now) = (&self.system.system, self.uptime(run));

@@ -58,7 +58,7 @@ impl SystemHarness {
     }
 
     /// A run of each command of some kinds, with random numbers from this seed.
-    fn runs_of(&self, is_wanted: impl Fn(TestKind) -> bool, seed: Seed) -> Vec<TestRun> {
+    pub(super) fn runs_of(&self, is_wanted: impl Fn(TestKind) -> bool, seed: Seed) -> Vec<TestRun> {
         let run = |name: &String| {
             let kind = TestKind::of(name).filter(|kind| is_wanted(*kind))?;
             Some(TestRun { name: name.clone(), kind, seed: seed.fork_by_hash(name), step: None })

@@ -42,15 +42,17 @@ impl SystemHarness {
             let tests = tests.filter(|(_, name)| TestKind::of(name) != Some(TestKind::First));
             let traffic = self.observations.traffic.take();
             let faults = self.fault_steps.iter().filter_map(|index| trace.steps.get(*index));
+            let times = faults.filter_map(|record| Some(record.ran_at?.time));
             let judging = Judging {
                 name_of: &|node| system.name_of(node),
                 secrets: &system.secrets(),
                 expected_errors: system.expected_errors(),
-                first_fault: faults.filter_map(|record| Some(record.ran_at?.time)).min(),
+                first_fault: times.clone().min(),
+                last_fault: times.max(),
             };
-            let account = &mut trace.remarks.account;
+            let results = (&mut trace.remarks.account, &mut trace.remarks.own_checks);
             trace.remarks.traffic =
-                traffic.finish(&judging, system.is_smoke_test(), tests, account);
+                traffic.finish(&judging, system.is_smoke_test(), tests, results);
         }
     }
 }
