@@ -298,6 +298,25 @@ fn two_different_failures_are_both_saved_and_reported() {
     assert!(checked.report.contains("\n  also      linearizable: "), "{}", checked.report);
 }
 
+#[test]
+fn a_saved_failure_is_reported_before_a_new_one() {
+    let folder = TempFolder::new("saved-first");
+    let both: Quirk = |event, io| match event {
+        Event::Request { op: Get(1), .. } => panic!("new"),
+        Event::Request { id, op: Get(3) } => io.ok(*id, Some(777)),
+        _ => {}
+    };
+    let old: Quirk = |event, io| {
+        if let Event::Request { id, op: Get(3) } = event {
+            io.ok(*id, Some(777));
+        }
+    };
+    let saved = check_saving_failures(&folder, old).expect("it can be checked");
+    let checked = check_saving_failures(&folder, both).expect("it can be checked");
+    assert_eq!((checked.property, checked.clause), (saved.property, saved.clause));
+    assert!(checked.report.contains("\n  also      no panic: "), "{}", checked.report);
+}
+
 fn mark_as_known(file: &Path, reason: &str) {
     rewrite_file(file, |text| format!("# known-failure {reason}\n{text}"));
 }

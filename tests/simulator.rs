@@ -5,6 +5,7 @@ mod dependency;
 mod directory;
 mod echo;
 mod ending;
+mod escapes;
 mod events;
 mod groups;
 mod handle;

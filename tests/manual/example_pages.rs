@@ -26,3 +26,17 @@ fn each_piece_of_the_page_on_facts_is_in_its_example() {
         }
     }
 }
+
+#[test]
+fn each_piece_of_the_page_on_crash_tests_is_in_its_example() {
+    let page = include_str!("../../docs/howto/crash-test-a-storage-crate.md");
+    let example = include_str!("../../impl-adapter/tokio/services/storage/tests/candystore.rs");
+    let example: String =
+        example.split_inclusive('\n').filter(|it| !it.starts_with("#[ignore")).collect();
+    let pieces = page.split("```rust\n").skip(1).filter_map(|rest| rest.split("```").next());
+    let pieces: Vec<&str> = pieces.collect();
+    assert!(pieces.len() >= 2, "{pieces:?}");
+    for piece in pieces {
+        assert!(example.contains(piece), "this is not in the example:\n{piece}");
+    }
+}

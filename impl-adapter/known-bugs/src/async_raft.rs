@@ -208,6 +208,8 @@ impl Node for Server {
     type Timer = ();
     type View = Status;
 
+    const CONTAINS_ESCAPES: bool = true;
+
     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
         match event {
             Event::Request { id, op } => self.request(id, op),

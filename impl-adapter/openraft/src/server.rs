@@ -451,6 +451,8 @@ where
     type Timer = ();
     type View = Status;
 
+    const CONTAINS_ESCAPES: bool = true;
+
     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
         if matches!(event, Event::Timer(())) {
             self.timer = None;

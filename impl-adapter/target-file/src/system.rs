@@ -84,6 +84,8 @@ pub enum Promise {
     Consistent(ConsistencyModel),
     /// No acknowledged write is lost, whatever clients read before the end of all faults.
     KeepsWrites,
+    /// Linearizability, except that a crash may undo the operations since the last action `flush`.
+    DurableAfterFlush,
     /// In the end all replicas agree, on a value that no write with knowledge of it has replaced.
     Eventual,
     /// Only that a write succeeds after all faults have ended.
@@ -470,6 +472,7 @@ impl Promise {
         let (promise, others) = match (text, workload) {
             ("linearizable", _) => return Ok(Promise::Linearizable),
             ("recovers", _) => return Ok(Promise::Recovers),
+            ("durable-after-flush", None) => return Ok(Promise::DurableAfterFlush),
             ("eventual", None | Some(Workload::Set | Workload::Counter)) => {
                 return Ok(Promise::Eventual);
             }

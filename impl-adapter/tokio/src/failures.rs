@@ -5,8 +5,10 @@
 //! nothing.
 
 use crate::program::{Notice, is_in_test};
+use schism::simulator::panic_site::{self, Frame};
 use schism_linux_kernel::{Output, guest};
 use serde::{Deserialize, Serialize};
+use std::cell::Cell;
 use std::panic::PanicHookInfo;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -17,12 +19,25 @@ const ELSEWHERE: i32 = i32::MIN;
 const WITHOUT_SYMBOLS: &str = "a shared library, or code without symbols";
 
 /// The beginnings of names that a backtrace leaves out.
-const HIDDEN: [&str; 7] =
-    ["std::", "core::", "alloc::", "__rust", "rust_begin_unwind", "backtrace::", "schism_tokio"];
+const HIDDEN: [&str; 8] = [
+    "std::",
+    "core::",
+    "alloc::",
+    "__rust",
+    "rust_begin_unwind",
+    "backtrace::",
+    "schism_tokio",
+    "schism_linux_",
+];
 /// The beginnings of names that it leaves out at its outer end.
 const SCHEDULER: [&str; 2] = ["tokio::runtime::", "tokio::task::"];
 
 static HAS_MAIN_ENDED: AtomicBool = AtomicBool::new(false);
+
+thread_local! {
+    /// Whether a panic of this thread is no failure.
+    static IS_PANIC_EXPECTED: Cell<bool> = const { Cell::new(false) };
+}
 
 /// A panic in a node.
 #[derive(Serialize, Deserialize)]
@@ -51,18 +66,31 @@ pub(crate) fn ignore_later_panics() {
     HAS_MAIN_ENDED.store(true, Relaxed);
 }
 
+/// Returns the message of a panic in `code`, which is not reported.
+#[cfg(feature = "state-machine")]
+pub(crate) fn catch_quietly(code: impl FnOnce()) -> Result<(), String> {
+    IS_PANIC_EXPECTED.set(true);
+    let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(code));
+    IS_PANIC_EXPECTED.set(false);
+    result.map_err(|payload| message_of(&*payload))
+}
+
+fn message_of(payload: &dyn std::any::Any) -> String {
+    let text = payload.downcast_ref::<String>().map(String::as_str);
+    let message = text.or_else(|| payload.downcast_ref::<&str>().copied());
+    message.unwrap_or("a panic without a message").to_owned()
+}
+
 fn report_panic(info: &PanicHookInfo<'_>) {
-    if HAS_MAIN_ENDED.load(Relaxed) {
+    if HAS_MAIN_ENDED.load(Relaxed) || IS_PANIC_EXPECTED.get() {
         return;
     }
     guest::show_panic();
-    let text = info.payload().downcast_ref::<String>().map(String::as_str);
-    let message = text.or_else(|| info.payload().downcast_ref::<&str>().copied());
     let location = info.location().map_or_else(String::new, |place| {
         format!("{}:{}", place.file().rsplit('/').next().unwrap_or_default(), place.line())
     });
     Notice::Panicked(NodePanic {
-        message: message.unwrap_or("a panic without a message").to_owned(),
+        message: message_of(info.payload()),
         location,
         place: info.location().map_or_else(String::new, ToString::to_string),
         is_in_test: is_in_test(),
@@ -90,41 +118,41 @@ fn collect_frames(frames: &mut [i32; FRAMES_MAX]) -> &[i32] {
 
 /// The functions of a frame, which are several if some were inlined. With debug information, each has its
 /// file and line.
-fn resolve(frame: i32) -> Vec<String> {
+fn resolve(frame: i32) -> Vec<(String, Option<String>)> {
     let mut functions = Vec::new();
     if frame != ELSEWHERE {
         let address =
             std::ptr::without_provenance_mut(origin().wrapping_add_signed(frame as isize));
         backtrace::resolve(address, |symbol| {
             let place = symbol.filename().zip(symbol.lineno());
-            let place = place.map(|(file, line)| format!(" at {}:{line}", file.display()));
-            functions
-                .extend(symbol.name().map(|name| format!("{name:#}{}", place.unwrap_or_default())));
+            let place = place.map(|(file, line)| format!("{}:{line}", file.display()));
+            functions.extend(symbol.name().map(|name| (format!("{name:#}"), place)));
         });
     }
-    if functions.is_empty() { vec![WITHOUT_SYMBOLS.to_owned()] } else { functions }
+    if functions.is_empty() { vec![(WITHOUT_SYMBOLS.to_owned(), None)] } else { functions }
 }
 
-fn begins_with(function: &str, names: &[&str]) -> bool {
-    names.iter().any(|name| function.trim_start_matches('<').starts_with(name))
+fn begins_with(frame: &Frame<'_>, names: &[&str]) -> bool {
+    names.iter().any(|name| frame.function.trim_start_matches('<').starts_with(name))
 }
 
-/// The lines of a backtrace, the innermost call first. A recursion takes one line.
-pub(crate) fn describe_frames(frames: &[i32]) -> Vec<String> {
-    let mut functions: Vec<String> = frames
+/// With little debug information, only its file shows where a function belongs.
+fn is_hidden(frame: &Frame<'_>) -> bool {
+    let directories = ["/rustc/", concat!(env!("CARGO_MANIFEST_DIR"), "/src/")];
+    begins_with(frame, &HIDDEN)
+        || frame.place.is_some_and(|place| directories.iter().any(|it| place.starts_with(it)))
+}
+
+/// The lines of a backtrace.
+pub(crate) fn describe_frames(addresses: &[i32]) -> Vec<String> {
+    let functions: Vec<_> = addresses.iter().flat_map(|address| resolve(*address)).collect();
+    let mut frames: Vec<Frame<'_>> = functions
         .iter()
-        .flat_map(|frame| resolve(*frame))
-        .take_while(|function| !function.contains("__rust_begin_short_backtrace"))
-        .filter(|function| !begins_with(function, &HIDDEN))
+        .map(|(function, place)| Frame { function, place: place.as_deref() })
+        .take_while(|frame| !frame.function.contains("__rust_begin_short_backtrace"))
+        .filter(|frame| !is_hidden(frame))
         .collect();
-    while functions.last().is_some_and(|function| begins_with(function, &SCHEDULER)) {
-        functions.pop();
-    }
-    let describe = |calls: &[String]| match calls {
-        [function, _, ..] if function != WITHOUT_SYMBOLS => {
-            format!("{function} ({} times)", calls.len())
-        }
-        _ => calls[0].clone(),
-    };
-    functions.chunk_by(PartialEq::eq).map(describe).collect()
+    while frames.pop_if(|frame| begins_with(frame, &SCHEDULER)).is_some() {}
+    frames.dedup_by(|one, other| one == other && one.function == WITHOUT_SYMBOLS);
+    panic_site::describe_frames(&frames)
 }

@@ -1,6 +1,7 @@
 //! The program in the process of a node: the service, its client, and their messages to and from the test.
 
 use crate::failures::{self, NodePanic};
+use crate::journal::{BadRecovery, Progress};
 use crate::status::Change;
 use crate::{Host, Main, host};
 use schism::history::Outcome;
@@ -62,6 +63,9 @@ pub(crate) enum Notice {
     GroupMembers(String, Vec<schism::NodeId>),
     KnowsDisturbance(String),
     Panicked(NodePanic),
+    Progress(Progress),
+    /// With its explanation.
+    BadRecovery(BadRecovery, String),
 }
 
 impl Notice {

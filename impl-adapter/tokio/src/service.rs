@@ -1,9 +1,10 @@
 //! Presents the process of a service to the simulator as a [`Node`].
 
 use crate::failures::{NodePanic, describe_frames};
+use crate::journal::{BadRecovery, Journal};
 use crate::program::{Command, Notice, Start, decode, encode};
 use crate::{Message, Setup, Timer, View};
-use schism::node::RemotePanic;
+use schism::node::{RemotePanic, Unreliable};
 use schism::spec::Spec;
 use schism::verdict::Failure;
 use schism::warning::{Survey, SurveyScope, Warning, WarningKind};
@@ -32,6 +33,7 @@ struct Reports {
     disturbances: Vec<String>,
     /// For each location, the whole path and the frames of the last panic there.
     backtraces: BTreeMap<String, (String, Vec<i32>)>,
+    bad_recovery: Option<BadRecovery>,
 }
 
 impl<S: Spec<Ret: DeserializeOwned>> Service<S> {
@@ -63,6 +65,7 @@ impl<S: Spec<Ret: DeserializeOwned>> Service<S> {
                 view: View::new(id),
                 disturbances: Vec::new(),
                 backtraces: BTreeMap::new(),
+                bad_recovery: None,
             },
             serves_clients: !setup.without_clients.contains(&id),
             spec: PhantomData,
@@ -76,7 +79,11 @@ impl<S: Spec<Ret: DeserializeOwned>> Service<S> {
         }
         let nodes = io.peers().len() as u32 + 1;
         let start = Start { id, nodes, incarnation: io.incarnation(), workers: setup.workers };
-        service.send(encode(&start), io);
+        let message = match setup.is_crash_test {
+            true => encode(&(io.host.case_seed, start.incarnation == 0, &*io.notes::<Journal>())),
+            false => encode(&start),
+        };
+        service.send(message, io);
         service
     }
 
@@ -104,6 +111,8 @@ impl<S: Spec<Ret: DeserializeOwned>> Program<Service<S>> for Reports {
             }
             Notice::GroupMembers(group, members) => io.group(&group).set_members(members),
             Notice::KnowsDisturbance(name) => self.disturbances.push(name),
+            Notice::Progress(progress) => io.notes::<Journal>().apply(progress),
+            Notice::BadRecovery(reason, _) => self.bad_recovery = Some(reason),
             Notice::Panicked(NodePanic { message, location, place, frames, .. }) => {
                 log(&format!("ERROR panicked at {place}: {message}"));
                 let text = format!("survived a panic at {place}: {message}");
@@ -118,17 +127,32 @@ impl<S: Spec<Ret: DeserializeOwned>> Program<Service<S>> for Reports {
     fn find_panic(&self, step: &Step, may_survive: bool) -> Option<RemotePanic> {
         step.outputs.iter().find_map(|output| {
             let Output::Message(bytes) = output else { return None };
-            let Notice::Panicked(NodePanic { message, location, is_in_test, .. }) =
-                decode::<Notice>(bytes)
-            else {
-                return None;
-            };
-            (is_in_test || !may_survive).then_some(RemotePanic { message, location })
+            match decode::<Notice>(bytes) {
+                Notice::Panicked(NodePanic { message, location, is_in_test, .. }) => {
+                    (is_in_test || !may_survive).then_some(RemotePanic { message, location })
+                }
+                Notice::BadRecovery(_, message) => {
+                    Some(RemotePanic { message, location: String::new() })
+                }
+                _ => None,
+            }
         })
     }
 
     fn fail(&mut self, failure: RemotePanic, crash: Option<Defect>, io: &mut Io<Service<S>>) {
-        if let Some((place, frames)) = self.backtraces.remove(&failure.location) {
+        let cannot_open = matches!(self.bad_recovery, Some(BadRecovery::CannotOpen));
+        if io.notes::<Journal>().is_ambiguous && !cannot_open {
+            panic_any(Unreliable(format!(
+                "`assert_holds` accepted different states after a restart, so the model may be in the wrong one; \
+                 let it compare all data. The test then failed: {}",
+                failure.message
+            )));
+        }
+        if let Some(reason) = self.bad_recovery.take().filter(|_| failure.location.is_empty()) {
+            let mut violation = reason.violation(failure.message.clone());
+            violation.nodes.push(io.id());
+            io.host.violation = Some(Box::new(violation));
+        } else if let Some((place, frames)) = self.backtraces.remove(&failure.location) {
             if is_logging() {
                 io.host.backtrace = [vec![place], describe_frames(&frames)].concat();
             }
@@ -149,6 +173,8 @@ impl<S: Spec<Ret: DeserializeOwned>> Node for Service<S> {
     type Message = Message;
     type Timer = Timer;
     type View = View;
+
+    const CONTAINS_ESCAPES: bool = true;
 
     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
         match event {

@@ -6,7 +6,7 @@ use crate::{ClientError, Host, Service, program};
 use schism::NodeId;
 use schism::check::Check;
 use schism::spec::Spec;
-use schism_linux_kernel::Machine;
+use schism_linux_kernel::{Boot, Machine};
 use serde::{Serialize, de::DeserializeOwned};
 use std::process::Termination;
 use std::sync::Arc;
@@ -55,6 +55,7 @@ pub struct Setup {
     pub(crate) late_starts: Vec<(NodeId, Duration)>,
     pub(crate) restart_after: Option<Duration>,
     pub(crate) computing_limit: Option<Duration>,
+    pub(crate) is_crash_test: bool,
 }
 
 impl Default for Setup {
@@ -76,6 +77,7 @@ impl Setup {
             fatal_texts: Vec::new(),
             restart_after: None,
             computing_limit: None,
+            is_crash_test: false,
         }
     }
 
@@ -159,10 +161,18 @@ impl Setup {
         main: impl Main,
         client: impl AsyncFn(Host, S::Op) -> Result<S::Ret, ClientError> + Copy + Send + Sync + 'static,
     ) -> Check<Service<S>> {
+        self.check_program(move |boot| {
+            Machine::start(boot, move || program::run::<S>(main, client))
+        })
+    }
+
+    pub(crate) fn check_program<S: Spec<Ret: DeserializeOwned>>(
+        self,
+        start: impl Fn(&Boot) -> Result<Machine, String> + Send + Sync + 'static,
+    ) -> Check<Service<S>> {
         let settle = SETTLE.max(self.grace_period.saturating_mul(2));
         // A node that keeps exiting shows only after several restarts.
         let settle = settle + self.restart_after.unwrap_or_default().saturating_mul(4);
-        let start = move |boot: &_| Machine::start(boot, move || program::run::<S>(main, client));
         let unsupported = Arc::default();
         let mut check = schism::check(move |io| Service::boot(&self, &unsupported, &start, io));
         check.settings.suggest_cases(CASES);

@@ -305,6 +305,8 @@ where
     /// `None` for the dependency.
     type View = Option<N::View>;
 
+    const CONTAINS_ESCAPES: bool = N::CONTAINS_ESCAPES;
+
     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
         let node = match self {
             WithDependency::Application(node) => node,

@@ -157,6 +157,10 @@ pub trait Node: Sized + 'static {
         false
     }
 
+    /// Set by an adapter that uses real clocks, files, sockets or threads to simulate those of its node.
+    #[doc(hidden)]
+    const CONTAINS_ESCAPES: bool = false;
+
     /// Looks at the node's simulated machine, if it has one.
     #[doc(hidden)]
     fn survey_machine(&mut self, _scope: SurveyScope) -> Option<Survey> {

@@ -11,6 +11,8 @@
 pub mod allowance;
 pub mod anomaly;
 pub mod consistency;
+#[doc(hidden)]
+pub mod durability;
 pub mod error;
 pub mod eventual;
 pub mod evidence;

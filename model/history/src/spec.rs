@@ -7,7 +7,7 @@
 use crate::history::{History, Outcome};
 use crate::id::ClientId;
 use crate::linearizability::instances::Checker;
-use crate::seed::Draws;
+use crate::seed::{Draws, Seed};
 use access::Hints;
 pub use access::RegisterAccess;
 use std::collections::BTreeMap;
@@ -29,7 +29,31 @@ pub mod workload;
 
 /// See [`Spec::MAKE_SEQUENCE`].
 #[doc(hidden)]
-pub type MakeSequence<Op> = fn(&mut [Op]);
+pub type MakeSequence<Op> = fn(&mut [Op], Seed);
+
+/// Repeats bounds of [`Spec::Op`], so that the compiler names the wrapper that meets them.
+#[doc(hidden)]
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be an operation: it needs `Display`, `FromStr`, `PartialEq` and `Hash`",
+    label = "use `schism::values::Json<{Self}>`",
+    note = "`Json` needs Schism's feature `serde`, and `Serialize` and `Deserialize` for `{Self}`",
+    note = "use `Sampled<Json<{Self}>>` if a proptest strategy generates the operations"
+)]
+pub trait OperationHint: Display + FromStr + PartialEq + Hash {}
+
+#[diagnostic::do_not_recommend]
+impl<T: Display + FromStr + PartialEq + Hash> OperationHint for T {}
+
+/// Repeats a bound of [`Spec::Ret`], so that the compiler names the wrapper that meets it.
+#[doc(hidden)]
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be a response: it needs `Display`",
+    label = "use `schism::values::Response<{Self}>`, which prints with `Debug`"
+)]
+pub trait ResponseHint: Display {}
+
+#[diagnostic::do_not_recommend]
+impl<T: Display> ResponseHint for T {}
 
 /// A sequential object: its state, its operations, and what each of them answers.
 ///
@@ -81,9 +105,17 @@ pub type MakeSequence<Op> = fn(&mut [Op]);
 pub trait Spec: Sized + 'static {
     /// An operation with its arguments. Schedules contain its text form, so `Display` and `FromStr`
     /// must be inverse.
-    type Op: Clone + PartialEq + Debug + Display + FromStr<Err: Display> + Hash + Send + Sync;
+    type Op: OperationHint
+        + Clone
+        + PartialEq
+        + Debug
+        + Display
+        + FromStr<Err: Display>
+        + Hash
+        + Send
+        + Sync;
     /// The answer that a client gets.
-    type Ret: Clone + PartialEq + Debug + Display + Hash + Send + Sync;
+    type Ret: ResponseHint + Clone + PartialEq + Debug + Display + Hash + Send + Sync;
     /// The state of the object, or of one part of it if [`Spec::part`] divides it.
     type State: Clone + Eq + Hash + Debug;
 
@@ -160,9 +192,29 @@ pub trait Spec: Sized + 'static {
     /// value is written only once, a history is faster to judge and easier to read.
     fn generate(draws: &mut Draws, unique: u64) -> Self::Op;
 
-    /// Changes the generated operations of a case so that each fits the state that those before it leave.
+    /// Changes the generated operations of a case so that each fits the state that those before it leave. It
+    /// also gets the seed of the case.
     #[doc(hidden)]
     const MAKE_SEQUENCE: Option<MakeSequence<Self::Op>> = None;
+
+    /// Gives an operation the seed of its case, if the initial state depends on that.
+    #[doc(hidden)]
+    #[inline]
+    fn bind_to_case(op: Self::Op, _seed: Seed) -> Self::Op {
+        op
+    }
+
+    /// The initial state of the case with this seed, if cases differ in that.
+    #[doc(hidden)]
+    fn describe_initial_state(_seed: Seed) -> Option<String> {
+        None
+    }
+
+    /// A sentence about the states that no case can have.
+    #[doc(hidden)]
+    fn untested_states() -> Option<String> {
+        None
+    }
 
     /// For each part, its state after the acknowledged writes in the order of their responses, and the last of these.
     #[doc(hidden)]

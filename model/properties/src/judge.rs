@@ -11,6 +11,7 @@ pub mod backup;
 pub mod consistency;
 pub mod convergence;
 pub mod denied_warning;
+pub mod durability;
 mod eventual;
 pub mod expectations;
 pub(crate) mod final_reads;

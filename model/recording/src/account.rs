@@ -22,6 +22,9 @@ const EXPECTED_FACTS: &str = "expected facts";
 pub const DENIED_GROWTH: &str = "denied leaks and traffic";
 /// The entry of [`Topic::Detection`] for a search whose time ended during the base runs of its small cases.
 pub const BASE_RUNS: &str = "base runs";
+/// The entry of [`Topic::Detection`] for runs with a power loss in which a node has kept data in real files. It is
+/// completed if a node has used the simulated disk, too.
+pub const DATA_ON_DISK: &str = "data on the simulated disk";
 /// Number of words by which errors are told apart.
 const ERROR_WORDS_MAX: usize = 12;
 
@@ -80,6 +83,8 @@ pub enum Topic {
     Request,
     /// A [result](ControlResult) of control cases. It is completed by each case that has it.
     Control,
+    /// A kind of real resource that a simulated node has used, such as a clock. Its note is the caution.
+    Escape,
 }
 
 impl Topic {
@@ -108,6 +113,7 @@ impl Topic {
         (Topic::Reach, "reach"),
         (Topic::Request, "request"),
         (Topic::Control, "control"),
+        (Topic::Escape, "escape"),
     ];
 
     /// Its name in JSON.
@@ -207,6 +213,11 @@ pub struct Account {
     pub small_cases: super::injection_point::SmallCaseCoverage,
     /// The seeds with which several programs were started together. An account that was read from JSON has none.
     pub startups: std::collections::BTreeSet<u64>,
+    /// The largest number of operations in a case, if they come from a state machine. An account that was read from
+    /// JSON has 0.
+    pub longest_case: u64,
+    /// Whether a history without independent parts took long to check.
+    pub has_slow_history: bool,
 }
 
 impl Account {
@@ -293,6 +304,8 @@ impl Account {
     pub fn merge(&mut self, other: &Account) {
         other.entries().for_each(|(topic, name, entry)| self.add(topic, name, entry));
         self.lacks_client |= other.lacks_client;
+        self.longest_case = self.longest_case.max(other.longest_case);
+        self.has_slow_history |= other.has_slow_history;
         self.raised.merge(&other.raised);
         self.small_cases.add(&other.small_cases);
         self.startups.extend(&other.startups);
@@ -391,6 +404,7 @@ impl Account {
             (Topic::Detection, Entry { completed: 0, note: Some(note), .. }) => {
                 Some(("unchecked", note.clone()))
             }
+            (Topic::Escape, Entry { note: Some(note), .. }) => Some(("outside", note.clone())),
             (Topic::Restart, _) => {
                 let times = format_count(entry.tried, "time");
                 Some(("restarts", format!("{name} ended by itself {times}, and was started again")))

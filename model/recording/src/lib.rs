@@ -9,6 +9,7 @@ pub mod behaviour;
 pub mod configurations;
 pub mod fact_reader;
 pub mod fault_timeline;
+pub mod flushes;
 pub(crate) mod group_record;
 pub mod idle_periods;
 pub mod injection_point;

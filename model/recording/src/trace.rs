@@ -213,6 +213,8 @@ pub struct Remarks {
     /// The function in which a Rust node has panicked, if the build has debug information.
     #[doc(hidden)]
     pub panic_function: Option<String>,
+    #[doc(hidden)]
+    pub flushes: crate::flushes::FlushLog,
 }
 
 impl Remarks {

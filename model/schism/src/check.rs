@@ -19,6 +19,7 @@ use schism_core::schedule::Timing;
 use schism_properties::judge::availability::Available;
 use schism_properties::judge::consistency::Linearizable;
 use schism_properties::judge::consistency::{ConsistencyModel, Consistent, KeepsWrites};
+use schism_properties::judge::durability::DurableAfterFlush;
 use schism_properties::judge::metric_limit::MetricWithinLimit;
 use schism_properties::judge::refines::{self, Refines};
 use schism_properties::judge::view_properties::Reach;
@@ -127,6 +128,9 @@ pub fn check<N: Node>(boot: impl Fn(&mut Io<N>) -> N + Send + Sync + 'static) ->
     let runner = SimulatorRunner { simulation: Arc::new(boot.clone()), capabilities };
     let mut subject = Subject::new(OperationSet::of::<N::Spec>(), Arc::new(runner));
     subject.boot = Some(boot);
+    if let Some(sentence) = <N::Spec as schism_history::Spec>::untested_states() {
+        subject.unchecked.leave_out(Topic::Property, "initial states", sentence);
+    }
     Check { subject, settings: Settings::from_environment() }
 }
 
@@ -151,6 +155,7 @@ pub fn check_on<N: Node>(runner: impl Runner<N> + 'static) -> Check<N> {
 /// # Other methods
 ///
 /// - **Promises to clients:** [`keeps_writes`](Self::keeps_writes), [`consistent`](Self::consistent),
+///   [`durable_after_flush`](Self::durable_after_flush),
 ///   [`isolation`](Self::isolation), [`invariants`](Self::invariants), [`available`](Self::available),
 ///   [`availability`](Self::availability), [`eventually_consistent`](Self::eventually_consistent).
 /// - **Properties of nodes:** [`same_state`](Self::same_state), [`agree`](Self::agree),
@@ -231,6 +236,20 @@ impl<N: Node> Check<N> {
     #[doc(alias("durability", "durable"))]
     pub fn keeps_writes(self) -> Check<N> {
         self.promise(Arc::new(KeepsWrites::default()))
+    }
+
+    /// Requires linearizability, except that a node that goes down may undo a suffix of the operations, but none before
+    /// the last flush. This is buffered durable linearizability (Izraelevitz, Mendes and Scott, DISC 2016). Use it in
+    /// place of [`Check::linearizable`] for a store that buffers its writes.
+    ///
+    /// `is_flush` says whether an operation makes itself and all earlier ones durable once it has succeeded. There is
+    /// no pass unless a node goes down after a flush.
+    #[doc(alias("fsync", "checkpoint", "buffered_durable_linearizability"))]
+    pub fn durable_after_flush(
+        self,
+        is_flush: impl Fn(&Op<N>) -> bool + Send + Sync + 'static,
+    ) -> Check<N> {
+        self.promise(Arc::new(DurableAfterFlush(is_flush)))
     }
 
     /// Requires convergence, as CRDTs and other multi-writer stores promise it: in the end all replicas agree, on a value

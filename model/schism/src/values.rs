@@ -6,7 +6,8 @@
 //! | `Json` (feature `serde`) | the text form that regression files need, in place of `Display` and `FromStr` |
 //! | [`Response`] | the `Display` that reports need, as for `Option<u64>` |
 //!
-//! Each dereferences to its value. `schism docs proptest-state-machine` prints an example with all three.
+//! Each dereferences to its value, and `op.as_inner()` returns that of a `Sampled<Json<T>>`.
+//! `schism docs proptest-state-machine` prints an example with all three.
 
 #[cfg(feature = "serde")]
 mod json;

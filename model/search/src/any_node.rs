@@ -433,10 +433,10 @@ pub fn erased_operations<S: Spec>() -> OperationSet<AnyOp> {
     }
 }
 
-fn make_erased_sequence<S: Spec>(erased: &mut [AnyOp]) {
+fn make_erased_sequence<S: Spec>(erased: &mut [AnyOp], seed: schism_history::Seed) {
     let Some(make_sequence) = S::MAKE_SEQUENCE else { return };
     let mut operations: Vec<S::Op> = erased.iter().map(restore::<S>().op).collect();
-    make_sequence(&mut operations);
+    make_sequence(&mut operations, seed);
     erased.iter_mut().zip(operations).for_each(|(place, op)| *place = AnyOp::new::<S>(op));
 }
 

@@ -116,7 +116,7 @@ pub struct OperationSet<Op> {
     pub(crate) is_increment: fn(&Op) -> bool,
     pub(crate) read_back: fn(&Op) -> Option<Op>,
     pub(crate) delete_of: fn(&Op) -> Option<Op>,
-    pub(crate) make_sequence: Option<MakeSequence<Op>>,
+    pub make_sequence: Option<MakeSequence<Op>>,
 }
 
 /// Whether an operation adds to a counter, in a workload whose usual writes replace a value.
@@ -320,7 +320,7 @@ fn change_operations<Op: Clone>(schedule: &mut Schedule<Op>, change: MakeSequenc
     });
     let places: Vec<&mut Op> = places.collect();
     let mut operations: Vec<Op> = places.iter().map(|op| (**op).clone()).collect();
-    change(&mut operations);
+    change(&mut operations, schedule.seed);
     places.into_iter().zip(operations).for_each(|(place, op)| *place = op);
 }
 

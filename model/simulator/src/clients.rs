@@ -49,6 +49,7 @@ impl<N: Node> Simulator<'_, N> {
     ) -> usize {
         let op =
             if step.is_some() { N::Spec::fill_in(op, client, &self.trace.history) } else { op };
+        let op = N::Spec::bind_to_case(op, self.schedule.seed);
         let (operation, request) = self.requests.add(client);
         let at = self.moment();
         self.trace.begin_operation(request, node, op, step, at);

@@ -59,6 +59,7 @@ mod continuation;
 mod disturbances;
 mod echo;
 pub mod ending;
+mod escapes;
 mod event_queue;
 mod harness;
 pub mod hosted_node;
@@ -77,7 +78,7 @@ mod node_status;
 pub mod open_run;
 mod operator;
 mod panic_guard;
-mod panic_site;
+pub mod panic_site;
 mod process;
 mod program_facts;
 mod programs;
@@ -195,7 +196,12 @@ impl<'a, N: Node> Nodes<'a, N> {
         recording: Recording,
         mode: RunMode<'a>,
     ) -> Trace<N> {
-        guard_run(schedule, || self.simulator(schedule, recording).run(mode))
+        let is_watched = !N::CONTAINS_ESCAPES && self.harness.is_none();
+        guard_run(schedule, || {
+            let mut simulator = self.simulator(schedule, recording);
+            simulator.watch = Some(escapes::Watch::begin(is_watched, recording.events));
+            simulator.run(mode)
+        })
     }
 }
 
@@ -218,6 +224,7 @@ struct Simulator<'a, N: Node> {
     operator: Option<&'a dyn Operator<N>>,
     /// See [`Nodes::lag_tolerant`].
     lag_tolerant: &'a [Arc<dyn Property<N>>],
+    watch: Option<escapes::Watch>,
     sabotage: Option<Sabotage>,
     early_judge: Option<EarlyJudge<'a>>,
     quiesce_steps: Option<&'a QuiesceSteps>,
@@ -320,6 +327,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             harness: None,
             operator: None,
             lag_tolerant: &[],
+            watch: None,
             sabotage: None,
             early_judge: None,
             quiesce_steps: None,
@@ -562,6 +570,15 @@ impl<'a, N: Node> Simulator<'a, N> {
     fn finish(mut self) -> Trace<N> {
         add_protocol_warnings(&mut self.trace, self.schedule.nodes, self.now);
         self.finish_warnings();
+        if let Some(watch) = self.watch.take() {
+            let uses_disk = self.processes.iter().any(|it| !it.io.stored_files.is_empty());
+            watch.report(&mut self.trace.remarks, &self.trace.counts, uses_disk);
+        }
+        if self.records_events() {
+            let state =
+                <N::Spec as schism_history::Spec>::describe_initial_state(self.schedule.seed);
+            self.trace.remarks.notes.extend(state.map(|state| ("initially", state)));
+        }
         if let Some(steps) = self.quiesce_steps {
             steps
                 .files
@@ -617,6 +634,7 @@ fn new_processes<N: Node>(schedule: &Schedule<Op<N>>, recording: Recording) -> V
         let mut io = Io::new(*id, nodes.clone(), schedule.seed);
         io.host.survives_task_panics = schedule.claim.survives_task_panics;
         io.host.kernel = schedule.kernel();
+        io.host.case_seed = schedule.seed.0;
         let Recording { detailed_facts, gauges, .. } = recording;
         Process::new(Io { detailed_facts, records_gauges: gauges, ..io })
     };

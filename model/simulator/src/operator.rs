@@ -339,6 +339,9 @@ impl<N: Node> Simulator<'_, N> {
         let action = operator.admit_action(id, name)?;
         self.processes.may_act(&self.schedule.claim, &action, id)?;
         operator.act(id, name);
+        if name == schism_recording::flushes::FLUSH_ACTION {
+            self.trace.remarks.flushes.begin(self.moment());
+        }
         if action.change == Some(MemberChange::Remove) && !self.process(id).is_down() {
             self.go_down(id, DownCause::Crash);
         }

@@ -72,6 +72,11 @@ fn install() {
     });
 }
 
+/// Whether this thread is in the code under test.
+pub(crate) fn is_in_node() -> bool {
+    GUARDED.get()
+}
+
 /// Calls into the code under test and catches its panics, but not those of Schism's own invariants.
 #[inline]
 pub(crate) fn catch_panic<R>(code: impl FnOnce() -> R) -> Result<R, CallFailure> {

@@ -4,6 +4,7 @@
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::panic::Location;
 use std::sync::{Mutex, PoisonError};
 
@@ -39,21 +40,68 @@ impl PanicSite {
             return vec![format!("{}; RUST_BACKTRACE=1 shows the callers", self.place)];
         }
         let text = self.backtrace.to_string();
-        let describe = |frame: &Frame<'_>| match frame.place {
-            Some(place) => format!("{} at {place}", frame.function),
-            None => frame.function.to_owned(),
-        };
-        [vec![self.place.clone()], frames_of_node(&text).iter().map(describe).collect()].concat()
+        [vec![self.place.clone()], describe_frames(&frames_of_node(&text))].concat()
     }
 }
 
-struct Frame<'a> {
-    function: &'a str,
-    place: Option<&'a str>,
+/// A function in a backtrace. With `debug = "line-tables-only"`, its name has no path.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Frame<'a> {
+    pub function: &'a str,
+    /// The path of the file and the line, if there is debug information.
+    pub place: Option<&'a str>,
 }
 
-/// The frames between those that raise the panic and those of the simulator, from the innermost.
-fn frames_of_node(backtrace: &str) -> Vec<Frame<'_>> {
+impl Frame<'_> {
+    /// Whether the function belongs to this crate, or implements one of its traits.
+    pub(crate) fn is_of_crate(&self, name: &str) -> bool {
+        let mut paths = self.function.trim_start_matches('<').split(" as ");
+        let has_version = |rest: &str| rest.starts_with(|letter: char| letter.is_ascii_digit());
+        let package = format!("{}-", name.replace('_', "-"));
+        let mut directories = self.place.into_iter().flat_map(|place| place.split('/'));
+        paths.any(|path| path.strip_prefix(name).is_some_and(|rest| rest.starts_with("::")))
+            || directories
+                .any(|directory| directory.strip_prefix(&package).is_some_and(has_version))
+    }
+
+    /// Whether the function belongs to the standard library.
+    pub(crate) fn is_standard(&self) -> bool {
+        let path = self.function.trim_start_matches('<');
+        ["std::", "core::", "alloc::"].iter().any(|name| path.starts_with(name))
+            || self.place.is_some_and(|it| it.starts_with("/rustc/") || it.contains("/rustlib/"))
+    }
+
+    /// Whether its source file is known, and Cargo has not downloaded it.
+    fn is_of_user(&self) -> bool {
+        let is_download =
+            |place: &str| ["/registry/src/", "/git/checkouts/"].iter().any(|it| place.contains(it));
+        !self.is_standard()
+            && self.place.is_some_and(|place| !is_download(&place.replace('\\', "/")))
+    }
+}
+
+impl fmt::Display for Frame<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.function)?;
+        self.place.map_or(Ok(()), |place| write!(f, " at {place}"))
+    }
+}
+
+/// The lines of a backtrace: the user's frames from the innermost, and then all others. A recursion takes one line.
+#[must_use]
+pub fn describe_frames(frames: &[Frame<'_>]) -> Vec<String> {
+    let (own, others): (Vec<_>, Vec<_>) =
+        frames.chunk_by(PartialEq::eq).partition(|calls| calls[0].is_of_user());
+    let describe = |calls: &&[Frame<'_>]| match calls.len() {
+        1 => calls[0].to_string(),
+        count => format!("{} ({count} times)", calls[0]),
+    };
+    let heading = (!own.is_empty() && !others.is_empty())
+        .then(|| "the other frames, from the innermost:".to_owned());
+    own.iter().map(describe).chain(heading).chain(others.iter().map(describe)).collect()
+}
+
+pub(crate) fn parse_frames(backtrace: &str) -> Vec<Frame<'_>> {
     let mut frames: Vec<Frame<'_>> = Vec::new();
     for line in backtrace.lines().map(str::trim) {
         match (line.strip_prefix("at "), frames.last_mut()) {
@@ -62,6 +110,18 @@ fn frames_of_node(backtrace: &str) -> Vec<Frame<'_>> {
                 .extend(line.split_once(": ").map(|(_, function)| Frame { function, place: None })),
         }
     }
+    frames
+}
+
+/// Whether a frame outside of a node's own belongs to the simulator.
+pub(crate) fn is_simulator(frame: &Frame<'_>) -> bool {
+    frame.function.contains("schism_simulator::")
+        || frame.place.is_some_and(|place| place.contains("simulator/src/process.rs"))
+}
+
+/// The frames between those that raise the panic and those of the simulator, from the innermost.
+fn frames_of_node(backtrace: &str) -> Vec<Frame<'_>> {
+    let frames = parse_frames(backtrace);
     let is_raising = |frame: &Frame<'_>| {
         ["std::panicking::", "core::panicking::", "__rust_end_short_backtrace", "rust_begin_unwind"]
             .iter()
@@ -69,7 +129,7 @@ fn frames_of_node(backtrace: &str) -> Vec<Frame<'_>> {
     };
     let hook = frames.iter().position(is_raising).unwrap_or(0);
     let own = frames.into_iter().skip(hook).skip_while(is_raising);
-    own.take_while(|frame| !frame.function.contains("schism_simulator::")).collect()
+    own.take_while(|frame| !is_simulator(frame)).collect()
 }
 
 /// The name of the function whose frame is at a location such as `log.rs:7`, without its module and its type.
@@ -119,6 +179,14 @@ mod tests {
         assert_eq!(frames.len(), 3);
         assert_eq!(frames[0].function, "core::result::Result<T,E>::unwrap");
         assert_eq!(frames[2].place, Some("./src/log.rs:4:9"));
+    }
+
+    #[test]
+    fn the_frames_of_the_user_come_first() {
+        let lines = describe_frames(&frames_of_node(BACKTRACE));
+        assert_eq!(lines[0], "store::log::decode<fn() -> u8> at ./src/log.rs:46:60");
+        assert_eq!(lines[2], "the other frames, from the innermost:");
+        assert!(lines[3].starts_with("core::result::Result<T,E>::unwrap"), "{lines:?}");
     }
 
     #[test]

@@ -45,6 +45,14 @@ async fn exchange(mut address: String, Request(key, access): Request) -> Option<
     }
 }
 
+/// Makes all writes durable, by one to a key that no workload uses.
+pub async fn flush(address: &str) -> Result<(), String> {
+    match send(address, Request(1 << 40, Access::Put(0))).await {
+        Some(Response::Value(_)) => Ok(()),
+        other => Err(format!("the flush got {other:?}")),
+    }
+}
+
 /// Reads the name and the fields of an operation, as client commands and judges get them.
 pub(crate) fn parse_request(name: &Value, fields: &Value) -> Option<Request> {
     Request::parse(&format!("{} {} {}", name.as_str()?, fields["key"].as_str()?, fields["value"]))

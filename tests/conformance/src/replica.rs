@@ -14,6 +14,8 @@ pub const NODES: u32 = 3;
 pub const TICK: Duration = Duration::from_millis(250);
 /// The uptime of node 1 at which a [`Story`] begins.
 pub const STORY_START: Duration = Duration::from_secs(2);
+/// See [`Switch::Buffers`].
+pub const FLUSH_KEY: u64 = 3;
 
 /// A deviation from the plain store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -38,6 +40,10 @@ pub enum Switch {
     LogsErrors,
     /// A child process exits with an error, and another is killed.
     ChildrenEnd,
+    /// Only a write to [`FLUSH_KEY`] or a higher key syncs the data.
+    Buffers,
+    /// A `Node` reads the real clock.
+    ReadsRealClock,
 
     /// A restarted replica ignores its data.
     Forgets,
@@ -405,7 +411,8 @@ impl Replica {
     fn store(&mut self, version: Version) {
         self.data.insert(version.key, version);
         self.effects.push(Effect::Append(format!("{}\n", serde_json::json!(version))));
-        if !self.has(Switch::SkipsSync) {
+        let is_buffered = self.has(Switch::Buffers) && version.key < FLUSH_KEY;
+        if !self.has(Switch::SkipsSync) && !is_buffered {
             self.effects.push(Effect::Sync);
         }
     }

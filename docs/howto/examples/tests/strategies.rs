@@ -32,7 +32,7 @@ impl Spec for Queue {
     }
 
     fn apply(queue: &mut VecDeque<u64>, op: &Self::Op) -> Self::Ret {
-        Response(match ***op {
+        Response(match *op.as_inner() {
             Op::Push(value) => {
                 queue.push_back(value);
                 None
@@ -51,7 +51,7 @@ impl Spec for Queue {
     }
 
     fn is_read(op: &Self::Op) -> bool {
-        matches!(***op, Op::Peek)
+        matches!(op.as_inner(), Op::Peek)
     }
 
     fn probe(unique: u64) -> Self::Op {
@@ -75,7 +75,9 @@ impl Node for LossyQueue {
 
     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
         match event {
-            Event::Request { id, op } if matches!(**op, Op::Push(500..)) => io.ok(id, None),
+            Event::Request { id, op } if matches!(op.as_inner(), Op::Push(500..)) => {
+                io.ok(id, None);
+            }
             Event::Request { id, op } => io.ok(id, Queue::apply(&mut self.0, &op)),
             _ => {}
         }
@@ -161,6 +163,12 @@ impl Responses for Accounts {
             transition;
         Some(Transition::Balance(*id))
     }
+
+    fn part(transition: &Transition) -> Option<u64> {
+        let (Transition::Open(id) | Transition::Deposit(id, _) | Transition::Balance(id)) =
+            transition;
+        Some((*id).into())
+    }
 }
 
 /// Keeps each account in a file.
@@ -176,11 +184,12 @@ impl Node for Bank {
 
     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
         let Event::Request { id: request, op } = event else { return };
-        let (Transition::Open(id) | Transition::Deposit(id, _) | Transition::Balance(id)) = **op;
+        let (Transition::Open(id) | Transition::Deposit(id, _) | Transition::Balance(id)) =
+            *op.as_inner();
         let file = id.to_string();
         let balance =
             io.disk().get(&file).and_then(|it| it.try_into().ok()).map(u64::from_le_bytes);
-        let new = match (&**op, balance) {
+        let new = match (op.as_inner(), balance) {
             (Transition::Open(_), None) => 0,
             (Transition::Deposit(_, sum), Some(balance)) => balance + u64::from(*sum),
             (Transition::Balance(_), Some(_)) => return io.ok(request, balance),

@@ -224,6 +224,8 @@ fn add_model_checker<S: Spec>(promise: Promise, check: Check<External<S>>) -> Ch
         Promise::Linearizable => check.linearizable(),
         Promise::Consistent(model) => check.consistent(model),
         Promise::KeepsWrites => check.keeps_writes(),
+        // The flushes are actions, which the trace records.
+        Promise::DurableAfterFlush => check.durable_after_flush(|_| false),
         Promise::Eventual => check.eventually_consistent(),
         // Only Jepsen's workloads and streams can have the last three.
         Promise::Recovers
@@ -239,6 +241,7 @@ fn lag_tolerant_model_property<S: Spec>(system: &Topology) -> Option<PromisedPro
     Some(match system.promise {
         Promise::Consistent(model) => Arc::new(Consistent::new(model)),
         Promise::Eventual => Arc::new(EventuallyConsistent::default()),
+        Promise::DurableAfterFlush => return None,
         promise if promise.keeps_writes() || system.judge.is_some() => {
             Arc::new(KeepsWrites::default())
         }

@@ -211,7 +211,7 @@ keys! { SYSTEM_KEYS, SystemKeys {
     /// The size of the [largest value](#large-values) that clients write, such as `64kB`.
     largest_value: Option<String> = Text, System, Needs("client");
     /// The [consistency guarantee](#guarantees) to check, such as `linearizable`.
-    promise: Option<String> = SuchAs(&["linearizable", "keeps-writes", "eventual", "sequential", "invariants", "at-least-once", "exactly-once", "recovers"]),
+    promise: Option<String> = SuchAs(&["linearizable", "keeps-writes", "durable-after-flush", "eventual", "sequential", "invariants", "at-least-once", "exactly-once", "recovers"]),
         System, Needs("client"), ResetBy("operations");
     /// [Your own operations](../howto/check-your-own-model.md) for a client command.
     operations: Option<Vec<String>> = Lines, System, Needs("client");

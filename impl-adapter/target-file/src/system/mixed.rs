@@ -29,7 +29,7 @@ impl Topology {
     /// Whether counters join put and get. The other promises can check only registers, or check nothing.
     pub fn mixes_counters(&self) -> bool {
         let is_checked = match self.promise {
-            Promise::Linearizable | Promise::KeepsWrites => true,
+            Promise::Linearizable | Promise::KeepsWrites | Promise::DurableAfterFlush => true,
             Promise::Recovers => self.judge.is_some(),
             _ => false,
         };

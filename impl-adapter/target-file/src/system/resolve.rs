@@ -220,7 +220,19 @@ impl Topology {
         errors.check(self.verify_addresses());
         errors.check(self.source.keys.date());
         errors.check(self.verify_action_roles());
+        errors.check(self.verify_flush());
         self.survives = self.survives.clone().with_actions(self.action_set());
+    }
+
+    fn verify_flush(&self) -> Result<(), KeyErrors> {
+        let has_flush =
+            self.action_set().all.iter().any(|it| it.name == schism::flushes::FLUSH_ACTION);
+        if self.promise == Promise::DurableAfterFlush && !has_flush {
+            let text =
+                "`durable-after-flush` needs a table [actions.flush] with the command that flushes";
+            return Err(invalid("promise", text));
+        }
+        Ok(())
     }
 
     /// Checks that the names of all nodes differ, and that one kind of client can serve all roles.

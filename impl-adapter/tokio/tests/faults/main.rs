@@ -2,6 +2,8 @@
 
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 
+#[cfg(feature = "state-machine")]
+mod crash_test;
 mod files;
 mod host;
 mod inputs;

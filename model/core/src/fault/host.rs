@@ -189,6 +189,8 @@ pub struct HostState {
     pub survives_task_panics: bool,
     /// See [`Schedule::kernel`](crate::schedule::Schedule::kernel).
     pub kernel: KernelVersion,
+    /// The seed of the schedule. It is the same for all nodes and incarnations.
+    pub case_seed: u64,
     /// Those of the run.
     pub options: crate::run_options::RunOptions,
     /// How often the machine has lost power or was replaced. A power loss counts before the node's last messages

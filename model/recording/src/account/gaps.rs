@@ -1,9 +1,10 @@
 //! The rule of evidence for all commands: a pass needs a success of each thing that the runs were meant to exercise.
 
 use super::services::shortfall;
-use super::{Account, BASE_RUNS, DENIED_CONTROL, DENIED_GROWTH, EXPECTED_FACTS, Entry, Topic};
+use super::{Account, BASE_RUNS, DATA_ON_DISK, DENIED_CONTROL, DENIED_GROWTH, EXPECTED_FACTS, Entry, Topic};
 use crate::trace::JUDGE_PROPERTY;
 use schism_core::fault::{TestKind, is_action_word};
+use schism_history::durability;
 use schism_history::numbers::format_count;
 
 /// One kind of operation prevents a pass if it has ended in this number of errors, and never succeeded.
@@ -66,7 +67,17 @@ impl Account {
         let late = late.map(|(_, entry)| entry.describe_late() + ", which is too often for chance");
         let reach = self.reach_gap(scope).filter(|_| scope.demands(Topic::Reach));
         let actions = self.action_gap().filter(|_| scope.demands(Topic::Action));
-        unread.chain(reach).chain(lacking).chain(actions).chain(late).collect()
+        let flushes = self.flush_gap().filter(|_| scope == Scope::Search);
+        unread.chain(reach).chain(lacking).chain(actions).chain(flushes).chain(late).collect()
+    }
+
+    fn flush_gap(&self) -> Option<String> {
+        let mut properties = self.of(Topic::Property);
+        let is_idle =
+            properties.any(|(name, it)| name == durability::PROPERTY && it.completed == 0);
+        (is_idle && self.undecided_case.is_none()).then(|| {
+            "no node went down after a successful flush, so durability was not tested".to_owned()
+        })
     }
 
     /// The sentence for a thing that never succeeded. `None` if it was not due.
@@ -104,6 +115,9 @@ impl Account {
             }
             (Topic::Detection, _) if name == BASE_RUNS => {
                 "the time ran out before the first small case; search longer, or set the number of cases".to_owned()
+            }
+            (Topic::Detection, _) if name == DATA_ON_DISK => {
+                "the nodes keep all their data in real files, so no power loss tested anything".to_owned()
             }
             (Topic::Detection, _) if name == EXPECTED_FACTS => self.describe_missing_facts(),
             _ => return None,

@@ -88,6 +88,7 @@ pub fn pass_entries(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[Strin
     {
         report.add_labelled(Other("clients"), &operations(tally), 2);
     }
+    report.add_labelled(Other("length"), &longest_case(account), 1);
     report.add_labelled(Other("unknown"), &unknown(tally), usize::MAX);
     report.add_labelled(ReportTopic::Evidence, &tally.evidence.to_string(), 2);
     add_judge(&mut report, judge_entry(account));
@@ -136,6 +137,17 @@ fn add_reruns(report: &mut Report, tally: &Tally) {
         report.add_labelled(Other("saved"), &text, 2);
     }
 }
+
+fn longest_case(account: &Account) -> String {
+    match account.longest_case {
+        0 => String::new(),
+        length => format!("the longest case had {}", format_count(length, "operation")),
+    }
+}
+
+/// The advice for a check whose histories take long to judge.
+pub const SPLIT_ADVICE: &str = "checking the histories took long. If the model has independent keys, \
+                                implement `Spec::part` or `Responses::part`, so that each is checked alone";
 
 fn successful_actions(account: &Account) -> String {
     let actions = account.of(Topic::Action).filter(|(_, entry)| entry.completed > 0);
@@ -221,6 +233,7 @@ fn add_gaps(
         });
     }
     notes.extend(gap_notes(account, is_wanted));
+    notes.extend(account.has_slow_history.then(|| Note::new(Other("slow"), SPLIT_ADVICE)));
     for note in notes.iter().filter(|note| !printed.contains(&note.text())) {
         match note.topic {
             // A command must stay in one line.
@@ -266,6 +279,7 @@ pub fn summary_entries(
     report.add_labelled(ReportTopic::Evidence, &format!("{}, {faults}", tally.evidence), 2);
     let judge = judge_entry(tally.account()).filter(|entry| entry.completed < entry.tried);
     add_judge(&mut report, judge);
+    report.add_labelled(Other("length"), &longest_case(tally.account()), 1);
     report.add_labelled(Other("faults"), &longest_fault(tally), 1);
     if tally.evidence.assertions > 0 {
         report.add_labelled(

@@ -1,7 +1,8 @@
-//! Connects Schism to the crate `proptest-state-machine`, in two ways.
+//! Connects Schism to the crate `proptest-state-machine`, in three ways.
 //!
 //! - If you have a `ReferenceStateMachine`, implement [`Responses`] for it, and use [`Concurrent`] as the `Spec` of
 //!   your node. `schism docs proptest-state-machine` prints an example.
+//! - If you have a `StateMachineTest` of a store with real files, use `CrashTest` from the crate `schism-tokio`.
 //! - If `prop_state_machine!` is to generate and run the cases of a check, use [`StateMachineAdapter`].
 //!
 //! # The adapter
@@ -58,6 +59,8 @@
 //! ```
 
 mod concurrent;
+#[doc(hidden)]
+pub mod transitions;
 
 pub use concurrent::{Concurrent, ModelState, Reply, Responses};
 

@@ -221,7 +221,8 @@ pub(crate) fn report_hunt(
 ) -> Result<CheckReport, Error> {
     let subject = &engine.subject;
     let mut failing: Vec<&FailingFile> = saved_results.failing.iter().chain(&saver.file).collect();
-    failing.sort_by_key(|file| file.order());
+    // A committed regression comes before a new failure.
+    failing.sort_by_key(|file| (saver.path() == Some(&file.path), file.order()));
     let (HuntResult { seed, mut tally, finding }, hunt) = match (hunted, failing.first()) {
         (Ok(hunted), _) => hunted,
         (Err(error), None) => return Err(error),
@@ -274,6 +275,9 @@ pub(crate) fn report_hunt(
         }
         (_, None) => finish_without_failure(engine, &mut checked, (seed, hunt), &mut tally),
     }
+    let is_slow = checked.counterexample.is_some() && tally.account().has_slow_history;
+    checked
+        .add_entry(ReportTopic::Other("slow"), is_slow.then(|| explain::SPLIT_ADVICE.to_owned()));
     checked.add_entry(ReportTopic::NotSaved, saver.error.as_ref().map(ToString::to_string));
     let identity = checked.record.identity.as_ref();
     let mark = identity.and_then(|it| saved_results.describe_namesake_mark(it));
@@ -295,10 +299,15 @@ fn explain_difference(
     if subject.policy().has_costly_programs {
         return nondeterminism(name, ADVICE_FOR_PROGRAMS, &schedule.to_string(), difference);
     }
-    match subject.run(schedule, subject.fast_recording()).end {
-        End::Unreliable { reason } => format!("{name}: UNKNOWN, {reason}\n\n{schedule}"),
-        _ => nondeterminism(name, ADVICE_FOR_NODES, &schedule.to_string(), difference),
+    let trace = subject.run(schedule, subject.fast_recording());
+    if let End::Unreliable { reason } = &trace.end {
+        return format!("{name}: UNKNOWN, {reason}\n\n{schedule}");
     }
+    let escapes = trace.remarks.account.of(Topic::Escape).filter_map(|(_, it)| it.note.as_deref());
+    let cautions =
+        escapes.map(|text| format!("\n{}", ReportTopic::Other("caution").format_line(text)));
+    let advice = ADVICE_FOR_NODES.to_owned() + &cautions.collect::<String>();
+    nondeterminism(name, &advice, &schedule.to_string(), difference)
 }
 
 /// Fills in the result of a hunt that found no failure, which can still be vacuous or unknown.
@@ -347,6 +356,8 @@ fn finish_without_failure(
             tally.account_mut().leave_out(Topic::Property, "sabotage", text);
         }
     }
+    let escapes = tally.account().of(Topic::Escape).filter_map(|(_, entry)| entry.note.clone());
+    checked.record.warnings.extend(escapes.map(|text| (ReportTopic::Other("caution"), text)));
     warning_files::save_warnings(engine, tally.account_mut());
     checked.set_report(explain::pass_entries(&engine.subject.name, tally, claim, &checked.vacuous));
     show_undecided_case(&engine.subject, &engine.settings, checked, tally);

@@ -14,7 +14,7 @@ pub(crate) mod policy;
 mod replication_delay;
 pub(crate) mod runner;
 pub(crate) mod running;
-mod runs;
+pub(crate) mod runs;
 pub(crate) mod simulation;
 pub(crate) mod tested_programs;
 mod timings;

@@ -82,6 +82,14 @@ impl<T: Serialize + DeserializeOwned> FromStr for Json<T> {
     }
 }
 
+impl<T> Json<T> {
+    /// The wrapped value. `Sampled<Json<T>>` has this method too, so `match op.as_inner()` works for both.
+    #[must_use]
+    pub fn as_inner(&self) -> &T {
+        &self.0.0
+    }
+}
+
 impl<T> Deref for Json<T> {
     type Target = T;
 

@@ -31,6 +31,9 @@ pub struct Sampled<T> {
     value: T,
     /// `None` if the value was parsed, or written by hand.
     origin: Option<Origin<T>>,
+    /// The seed of the case in which a client has sent it, if the initial state depends on that.
+    #[cfg_attr(not(feature = "state-machine"), expect(dead_code))]
+    pub(crate) case: Option<Seed>,
 }
 
 type Tree<T> = Box<dyn ValueTree<Value = T>>;
@@ -94,6 +97,7 @@ impl<T: Clone + PartialEq + Debug + 'static> Sampled<T> {
         Sampled {
             value,
             origin: Some(Origin { new_tree: Arc::new(new_tree), seed, moves: Vec::new() }),
+            case: None,
         }
     }
 
@@ -118,7 +122,7 @@ impl<T: Clone + PartialEq + Debug + 'static> Sampled<T> {
             // This value is known to fail, so the tree may go on to another of its parts.
             next = if value == self.value { Move::Simplify } else { Move::Complicate };
             if value != self.value {
-                candidates.push(Sampled { value, origin: Some(origin.clone()) });
+                candidates.push(Sampled { value, origin: Some(origin.clone()), case: None });
             }
         }
         candidates
@@ -127,7 +131,7 @@ impl<T: Clone + PartialEq + Debug + 'static> Sampled<T> {
 
 impl<T> From<T> for Sampled<T> {
     fn from(value: T) -> Sampled<T> {
-        Sampled { value, origin: None }
+        Sampled { value, origin: None, case: None }
     }
 }
 

@@ -13,6 +13,7 @@ async fn main() -> ExitCode {
             server::serve(id, clients, peers, members).await.map_err(|error| error.to_string())
         }
         ["client", address] => client::answer_lines(address).await,
+        ["flush", address] => client::flush(address).await,
         ["judge", promise] => judge::judge_input(promise),
         ["drive", node, request] => test_commands::drive(node, request).await,
         ["verify", promise] => test_commands::verify(promise).await,

@@ -51,6 +51,10 @@ struct Store<S: Spec> {
 impl<S: StoreSpec> Store<S> {
     fn boot(switches: &[Switch], io: &mut Io<Self>) -> Self {
         io.every(TICK, ());
+        if switches.contains(&Switch::ReadsRealClock) {
+            #[expect(clippy::disallowed_methods, reason = "this is the bug")]
+            std::hint::black_box(std::time::Instant::now());
+        }
         let replica = Replica::recover(io.id().0, switches.to_vec(), io.disk().read("data"));
         let mut store = Store { replica, requests: Vec::new(), setting: 0 };
         store.apply_effects(io);
@@ -178,6 +182,9 @@ fn configure<N: Node>(check: Check<N>, row: &Row) -> Check<N> {
     match row.promise {
         "linearizable" => check.linearizable(),
         "keeps-writes" => check.keeps_writes(),
+        "durable-after-flush" => {
+            check.durable_after_flush(|op| op.to_string().starts_with("put k3 "))
+        }
         _ => check.eventually_consistent(),
     }
 }

@@ -64,8 +64,13 @@ impl Layout {
     }
 }
 
+fn fault_model(row: &Row) -> String {
+    let flush = if row.promise == "durable-after-flush" { " action:flush" } else { "" };
+    format!("{}{flush}", row.survives)
+}
+
 fn system_keys(row: &Row, way: Way, layout: &Layout) -> Vec<String> {
-    let mut keys = vec![format!("survives = '{}'", row.survives)];
+    let mut keys = vec![format!("survives = '{}'", fault_model(row))];
     keys.extend(row.available.map(|claim| format!("available = '{}'", layout.renumber(claim))));
     keys.extend(row.denies.map(|kind| format!("warnings.{} = 'deny'", kind.word())));
     keys.extend(
@@ -101,6 +106,9 @@ fn role_keys(row: &Row, way: Way) -> Vec<String> {
         "member = '{host}:{port}/{host}:{public_port}'".to_owned(),
         format!("env.SWITCHES = '{}'", row.switches_as_json()),
     ];
+    if row.promise == "durable-after-flush" {
+        keys.push(format!("actions.flush.command = ['{program}', 'flush', '{{host}}:{{port}}']"));
+    }
     if row.switches.contains(&Switch::CrashesOnce) {
         keys.push("restart = 'always'".to_owned());
     }
@@ -151,6 +159,7 @@ fn store_command(layout: &Layout, arguments: &str) -> String {
 fn translate(step: &str, way: Way, layout: &Layout, directory: &Path) -> String {
     let renumbered = layout.renumber(step);
     match (way, &Vec::from_iter(renumbered.split(' '))[..]) {
+        (_, [_, "->", node, ..]) if step.ends_with("put k3 3") => format!("act {node} flush"),
         (Way::Judge, [client, "->", node, name, key, value @ ..]) => {
             let value = value.first().map(|value| format!(" value={value}")).unwrap_or_default();
             format!("{client} -> {node} {name} key={key}{value}")
@@ -195,6 +204,7 @@ fn write_target(row: &Row, way: Way, layout: &Layout, file: &Path) -> String {
         assert!(status.unwrap().success());
     }
     let nodes = NODES as usize + layout.idle_roles.iter().flatten().count();
+    let row = &Row { survives: fault_model(row).leak(), ..*row };
     let schedule = row.schedule(nodes, |step| translate(step, way, layout, directory));
     if let Some(script) = row.broken_test {
         write_test(directory, "finally_verify", script);

@@ -125,6 +125,8 @@ impl Node for SimulatedNode {
     type Timer = Timer;
     type View = Option<ProtocolError>;
 
+    const CONTAINS_ESCAPES: bool = true;
+
     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
         match event {
             Event::Request { id, .. } => {

@@ -14,6 +14,7 @@ use schism::any_node::AnyNode;
 use schism::behaviour::{Account, Entry, Topic};
 use schism::fault::{ACTION_NOTE, ActionTraits};
 use schism::fault_timeline::recorder::ObservedCluster;
+use schism::flushes::FLUSH_ACTION;
 use schism::trace::EventKind;
 use schism_real_time::runner::backend::Backend;
 use schism_target_file::template::Template;
@@ -146,6 +147,10 @@ where
         let action = versions.into_iter().find_map(|spec| spec.actions.get(name));
         let action = Arc::clone(action.expect("the action was admitted"));
         let contact = self.next_contact.take();
+        if name == FLUSH_ACTION {
+            let at = self.state.recorder.next_moment(self.state.now());
+            self.state.recorder.trace.remarks.flushes.begin(at);
+        }
         if action.traits.change.is_some() {
             self.nodes[node.index()].member.begin(action, contact);
         } else if let Some(template) = &action.command {
@@ -309,6 +314,10 @@ where
     pub(super) fn end_action(&mut self, name: &str, error: Option<String>) {
         self.state.last_action_end = Some(Instant::now());
         self.hosts.publish(Change::Action(name, error.as_deref()));
+        if name == FLUSH_ACTION {
+            let at = self.state.recorder.next_moment(self.state.now());
+            self.state.recorder.trace.remarks.flushes.end(at, error.is_none());
+        }
         count_action(&mut self.state.recorder.trace.remarks.account, name, error);
     }
 

@@ -111,7 +111,10 @@ where
 
     /// Reads every acknowledged write, if the system promises to keep them.
     pub(super) async fn read_back_writers(&mut self) -> Result<()> {
-        let may_lose = matches!(self.system.promise, Promise::Recovers | Promise::Consistent(_));
+        let may_lose = matches!(
+            self.system.promise,
+            Promise::Recovers | Promise::Consistent(_) | Promise::DurableAfterFlush
+        );
         let Some(Writers { writer, .. }) = self.writers.as_ref().filter(|_| !may_lose) else {
             return Ok(());
         };

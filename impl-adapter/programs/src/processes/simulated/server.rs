@@ -559,6 +559,8 @@ impl Node for Server {
     type Timer = Timer;
     type View = ();
 
+    const CONTAINS_ESCAPES: bool = true;
+
     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
         self.jobs.was_ready |= self.status.is_ready;
         self.machine.set_stopped_nodes(&self.jobs.observations.stopped.borrow());

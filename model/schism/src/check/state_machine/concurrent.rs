@@ -1,26 +1,27 @@
 //! Makes a `ReferenceStateMachine` the workload and the specification of a check.
 
-use crate::values::{Json, Sampled, sampled::tree_of};
-use proptest::strategy::{Strategy, ValueTree};
+use super::transitions::{Operation, Transitions};
+use crate::values::Json;
 use proptest_state_machine::ReferenceStateMachine;
+use schism_core::node::{Io, Node};
 use schism_history::seed::{Draws, Seed};
-use schism_history::spec::Spec;
+use schism_history::spec::{MakeSequence, Spec};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::{self, Debug, Display, Write};
 use std::hash::{Hash, Hasher};
 use std::marker::PhantomData;
 
-/// The number of transitions that are drawn in the search for one whose precondition holds.
-const TRIES_MAX: u64 = 32;
-/// A transition that is drawn alone follows fewer than this number of others.
-const PREFIX_MAX: u64 = 4;
-/// One in this number of transitions repeats an earlier one that the node must now reject.
-const REPEAT_ONE_IN: u64 = 8;
+/// The number of values of `init_state` that are compared to see whether it has more than one.
+const INITIAL_SAMPLES: u64 = 64;
 
 /// Says what the transitions of a reference state machine return, so that [`Concurrent`] can check responses.
 ///
 /// The state must implement `PartialEq`, and the transitions serde's `Serialize` and `Deserialize`.
+#[diagnostic::on_unimplemented(
+    message = "`Concurrent<{Self}>` needs to know what the transitions of `{Self}` return",
+    label = "implement `schism::check::state_machine::Responses` for the `ReferenceStateMachine`"
+)]
 pub trait Responses:
     ReferenceStateMachine<
         State: PartialEq + Send + Sync,
@@ -29,6 +30,11 @@ pub trait Responses:
 {
     /// The value that a client gets, such as `Option<i32>`.
     type Response: Clone + PartialEq + Hash + Debug + Send + Sync;
+
+    /// Whether each case draws its own value of `init_state`. Start your nodes with
+    /// [`Concurrent::initial_state_of`] then. As when proptest shrinks, a transition may meet another state than the
+    /// one it was drawn for, so `preconditions` must reject all that are invalid there.
+    const DRAWS_INITIAL_STATE: bool = false;
 
     /// The response to a transition in the state before it. It is called only if the precondition holds.
     fn response(state: &Self::State, transition: &Self::Transition) -> Self::Response;
@@ -41,6 +47,12 @@ pub trait Responses:
     /// The read that shows the effect of a transition. It is sent after all faults have ended. Without it, a lost write
     /// shows only in the response to a later transition.
     fn read_back(_transition: &Self::Transition) -> Option<Self::Transition> {
+        None
+    }
+
+    /// The key that a transition uses, if keys are independent: no transition on one changes a response or a
+    /// precondition on another. Each key is then checked alone, which is much faster; see [`Spec::part`].
+    fn part(_transition: &Self::Transition) -> Option<u64> {
         None
     }
 }
@@ -77,37 +89,29 @@ impl<R: Debug> Display for Reply<R> {
     }
 }
 
-type Operation<M> = Sampled<Json<<M as ReferenceStateMachine>::Transition>>;
-
 impl<M: Responses> Concurrent<M> {
-    /// The state in which each case begins: always the same value of `init_state`. Start your nodes with it.
+    /// The state in which each case begins, unless [`Responses::DRAWS_INITIAL_STATE`] is set: always the same value of
+    /// `init_state`.
+    ///
+    /// # Panics
+    /// The cases draw their initial states.
     #[must_use]
     pub fn initial_state() -> M::State {
-        tree_of(&M::init_state(), Seed(0)).current()
+        assert!(
+            !M::DRAWS_INITIAL_STATE,
+            "each case has its own initial state; use `initial_state_of(io)`"
+        );
+        Transitions::<M>::initial_state(Seed(0))
     }
 
-    /// Draws a transition for a state. Its precondition holds, unless those are very rare.
-    fn draw(state: &M::State, seed: Seed) -> Operation<M> {
-        let draw = |attempt| {
-            let state = state.clone();
-            Sampled::of_seed(move || M::transitions(&state).prop_map(Json::new), seed.fork(attempt))
-        };
-        (0..TRIES_MAX).map(draw).find(|op| M::preconditions(state, op)).unwrap_or_else(|| draw(0))
+    /// The state in which the case of this node begins. Start your nodes with it.
+    #[must_use]
+    pub fn initial_state_of<N: Node>(io: &Io<N>) -> M::State {
+        Transitions::<M>::initial_state(Self::seed_of_state(Seed(io.host.case_seed)))
     }
 
-    /// Draws the operations of a case again, each for the state that those before it leave. Some instead repeat an
-    /// earlier one whose precondition has become false, as a client's retry would.
-    fn make_sequence(operations: &mut [Operation<M>]) {
-        let mut state = Self::init();
-        for index in 0..operations.len() {
-            if let Some(seed) = operations[index].seed() {
-                let is_due = seed.draws().chance(1, REPEAT_ONE_IN);
-                let mut earlier = operations[..index].iter().rev().filter(|_| is_due);
-                let invalid = earlier.find(|op| !M::preconditions(&state.0, op)).cloned();
-                operations[index] = invalid.unwrap_or_else(|| Self::draw(&state.0, seed));
-            }
-            Self::apply(&mut state, &operations[index]);
-        }
+    const fn seed_of_state(case: Seed) -> Seed {
+        if M::DRAWS_INITIAL_STATE { case } else { Seed(0) }
     }
 }
 
@@ -116,13 +120,21 @@ impl<M: Responses> Spec for Concurrent<M> {
     type Ret = Reply<M::Response>;
     type State = ModelState<M::State>;
 
-    const MAKE_SEQUENCE: Option<fn(&mut [Self::Op])> = Some(Self::make_sequence);
+    const MAKE_SEQUENCE: Option<MakeSequence<Self::Op>> = Some(|operations, seed| {
+        Transitions::<M>::make_sequence(operations, Self::seed_of_state(seed), true);
+    });
 
     fn init() -> Self::State {
-        ModelState(Self::initial_state())
+        ModelState {
+            state: Transitions::<M>::initial_state(Seed(0)),
+            awaits_case: M::DRAWS_INITIAL_STATE,
+        }
     }
 
-    fn apply(ModelState(state): &mut Self::State, op: &Self::Op) -> Self::Ret {
+    fn apply(ModelState { state, awaits_case }: &mut Self::State, op: &Self::Op) -> Self::Ret {
+        if let Some(seed) = op.case.filter(|_| std::mem::take(awaits_case)) {
+            *state = Transitions::<M>::initial_state(seed);
+        }
         if !M::preconditions(state, op) {
             return Reply::Rejected;
         }
@@ -131,23 +143,37 @@ impl<M: Responses> Spec for Concurrent<M> {
         Reply::Applied(response)
     }
 
+    fn bind_to_case(mut op: Self::Op, seed: Seed) -> Self::Op {
+        op.case = M::DRAWS_INITIAL_STATE.then_some(seed);
+        op
+    }
+
+    fn describe_initial_state(seed: Seed) -> Option<String> {
+        M::DRAWS_INITIAL_STATE.then(|| format!("{:?}", Transitions::<M>::initial_state(seed)))
+    }
+
+    fn untested_states() -> Option<String> {
+        let first = Transitions::<M>::initial_state(Seed(0));
+        let is_other = |seed| Transitions::<M>::initial_state(Seed(seed)) != first;
+        (!M::DRAWS_INITIAL_STATE && (1..INITIAL_SAMPLES).any(is_other)).then(|| {
+            "all but one initial state of the model; set `Responses::DRAWS_INITIAL_STATE` to try others".to_owned()
+        })
+    }
+
+    fn part(op: &Self::Op) -> Option<u64> {
+        M::part(op)
+    }
+
     fn is_read(op: &Self::Op) -> bool {
         M::is_read(op)
     }
 
     fn generate(draws: &mut Draws, _: u64) -> Self::Op {
-        let mut state = Self::init();
-        for _ in 0..draws.below(PREFIX_MAX) {
-            let earlier = Self::draw(&state.0, Seed(draws.bits()));
-            Self::apply(&mut state, &earlier);
-        }
-        Self::draw(&state.0, Seed(draws.bits()))
+        Transitions::<M>::generate(draws)
     }
 
-    fn probe(unique: u64) -> Self::Op {
-        let mut draws = Seed(unique).draws();
-        let mut generated = (0..TRIES_MAX).map(|_| Self::generate(&mut draws, unique));
-        generated.find(|op| !M::is_read(op)).unwrap_or_else(|| Self::generate(&mut draws, unique))
+    fn probe(_: u64) -> Self::Op {
+        Transitions::<M>::probe(M::is_read)
     }
 
     fn read_back(op: &Self::Op) -> Option<Self::Op> {
@@ -162,24 +188,33 @@ impl<M: Responses> Spec for Concurrent<M> {
 /// A state of a reference state machine, with the `Hash` that the checker needs. Such states often have a `HashMap`,
 /// which lacks it.
 #[derive(Clone, PartialEq)]
-pub struct ModelState<State>(State);
+pub struct ModelState<State> {
+    state: State,
+    /// Whether the next operation replaces the state by the initial one of its case.
+    awaits_case: bool,
+}
 
 impl<State: PartialEq> Eq for ModelState<State> {}
 
 impl<State: Debug> Debug for ModelState<State> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
+        self.state.fmt(f)
     }
 }
 
 impl<State: Debug> Hash for ModelState<State> {
     /// If equal states get different hashes, the checker only repeats some work.
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let mut digest = DebugDigest::default();
-        // The digest returns no error.
-        let _ = write!(digest, "{:?}", self.0);
-        hasher.write_u64(digest.element);
+        hasher.write_u64(digest_of_state(&self.state));
     }
+}
+
+/// A digest of the `Debug` text of a state, in which the order of maps and sets does not count.
+pub fn digest_of_state(state: &impl Debug) -> u64 {
+    let mut digest = DebugDigest::default();
+    // The digest returns no error.
+    let _ = write!(digest, "{state:?}");
+    digest.element
 }
 
 /// A digest of a `Debug` text that ignores the order of the elements between braces.

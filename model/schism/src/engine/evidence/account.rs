@@ -220,6 +220,14 @@ pub(crate) fn add_to_account(
 ) {
     let account = tally.account_mut();
     count_run(trace, account);
+    if subject.operations.make_sequence.is_some() {
+        let sent = trace
+            .history
+            .operations
+            .iter()
+            .filter(|it| !it.is_probe() && it.outcome != Outcome::Refused);
+        account.longest_case = account.longest_case.max(sent.count() as u64);
+    }
     for (step, record) in schedule.steps.iter().zip(&trace.steps) {
         if let Action::Fault(fault) = &step.action {
             count_step(subject, fault, record, account);

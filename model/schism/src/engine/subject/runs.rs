@@ -1,6 +1,7 @@
 //! Runs a schedule and judges the run. [`Subject::run_with`] is the way in; the public functions are released forms of
 //! it, or stop before the quiesce phase.
 
+use super::clock::Work;
 use super::simulation::RunMode;
 use super::{FIRST_FORMAT_WITH_PROGRESS_RULES, Judge, RunVerdict, Subject, timings};
 use schism_core::campaign;
@@ -16,6 +17,9 @@ use schism_search::identity::fault_hits;
 use schism_simulator::{LoopIteration, Op, PausedRun, Recording, RunState};
 use std::sync::PoisonError;
 
+/// The number of steps from which the check of one history counts as slow.
+pub(crate) const SLOW_HISTORY_STEPS: u64 = 1 << 16;
+
 impl<N: Node> Subject<N> {
     /// Runs a schedule and judges it by all properties. Any mode but `Whole` needs the simulator.
     pub(crate) fn run_with(
@@ -29,14 +33,25 @@ impl<N: Node> Subject<N> {
             subject.run_until_judged(schedule.nodes, true, recording, run, |trace| trace)
         };
         // The other modes only vary a run, so their failures are never reported.
-        let (trace, verdict) = match mode {
+        let ((mut trace, verdict), work) = Work::measure(|| match mode {
             RunMode::Whole | RunMode::EndingEarly(_) => self.rule_out_probes(run_and_judge),
             _ => run_and_judge(self),
-        };
+        });
+        work.count();
+        trace.remarks.account.has_slow_history =
+            work.judging_steps >= SLOW_HISTORY_STEPS && self.is_undivided(&trace);
         if let (RunVerdict::Broken(violation), RunMode::Whole) = (&verdict, mode) {
             self.active_runner().keep_failure(schedule, violation, &trace);
         }
         (trace, verdict)
+    }
+
+    /// Whether the user could still split the specification of this run into parts.
+    pub(crate) fn is_undivided(&self, trace: &Trace<N>) -> bool {
+        let mut operations = trace.history.operations.iter();
+        !self.policy().is_external
+            && !self.spec_name.starts_with("schism_history::")
+            && operations.all(|it| <N::Spec as schism_history::Spec>::part(&it.op).is_none())
     }
 
     /// The first half of [`Subject::run_with`].

@@ -36,7 +36,11 @@ impl SystemHarness {
         error: Option<String>,
     ) {
         let error = error.map(|error| self.with_real_paths(error));
-        count_action(&mut run.extend_trace().0.remarks.account, name, error);
+        let (trace, at) = run.extend_trace();
+        if name == schism::flushes::FLUSH_ACTION {
+            trace.remarks.flushes.end(at, error.is_none());
+        }
+        count_action(&mut trace.remarks.account, name, error);
     }
 
     pub(super) fn kill_former_member(&self, run: &mut ServerRun<'_, '_>, node: NodeId) {
