@@ -230,18 +230,42 @@ impl RoleKeys {
 
     fn required_template(&self, key: &str, text: &str) -> Result<Template, KeyErrors> {
         let is_command = !matches!(key, "member" | "follower" | "metrics");
-        let parse = if is_command { Template::parse_command } else { Template::parse };
-        let template = parse(text, &self.scope_of(key)).map_err(|error| invalid(key, error))?;
+        let directory = if is_command { self.directory_of(key)? } else { None };
+        let template = match is_command {
+            true => Template::parse_command_in(text, directory.as_deref(), &self.scope_of(key)),
+            false => Template::parse(text, &self.scope_of(key)),
+        };
+        let template = template.map_err(|error| invalid(key, error))?;
         self.verify_placeholders(key, &template)?;
-        if is_command { self.with_variables(key, template) } else { Ok(template) }
+        let Some(directory) = directory else {
+            return if is_command { self.with_variables(key, template) } else { Ok(template) };
+        };
+        let option = Template::parse_text(&format!("--chdir={directory}"), &self.scope);
+        let option = option.map_err(|error| invalid("workdir", error))?;
+        Ok(template.with_variables(&[vec![option], self.variables()?].concat()))
+    }
+
+    /// Whether a command is not that of one node.
+    fn is_shared(&self, key: &str) -> bool {
+        matches!(key, "client" | "judge") || (key == "prepare" && self.prepare_once)
+    }
+
+    /// The absolute `workdir` of a command outside of a container. It may have placeholders other than `{here}`.
+    fn directory_of(&self, key: &str) -> Result<Option<String>, KeyErrors> {
+        let applies = !self.scope.has_image && !self.is_shared(key);
+        let Some(text) = self.workdir.as_deref().filter(|_| applies) else { return Ok(None) };
+        let scope = self.scope_of("workdir");
+        let start = if text.starts_with(['/', '{']) { "" } else { "{here}/" };
+        let text = format!("{start}{text}");
+        let template = Template::parse_text(&text, &scope).map_err(|it| invalid("workdir", it))?;
+        self.verify_placeholders("workdir", &template)?;
+        Ok(Some(text.replace("{here}", &crate::template::escape(&scope.here))))
     }
 
     /// A command that is not that of one node gets only the variables that are equal for all.
     fn with_variables(&self, key: &str, command: Template) -> Result<Template, KeyErrors> {
-        let is_shared =
-            matches!(key, "client" | "judge") || (key == "prepare" && self.prepare_once);
         let mut variables = self.variables()?;
-        variables.retain(|variable| !is_shared || variable.is_constant());
+        variables.retain(|variable| !self.is_shared(key) || variable.is_constant());
         if self.scope.has_image && !command.is_in_image {
             // They are meant for the image, and may name its folders.
             variables.clear();

@@ -81,7 +81,23 @@ impl Template {
 
     /// Parses a command, which can begin with variables: `NAME=VALUE program`.
     pub fn parse_command(text: &str, scope: &Scope) -> Result<Template, String> {
+        Template::parse_command_in(text, None, scope)
+    }
+
+    /// The same for a command that runs in `directory`, at which the relative path of its program then starts.
+    pub fn parse_command_in(
+        text: &str,
+        directory: Option<&str>,
+        scope: &Scope,
+    ) -> Result<Template, String> {
         let mut words = split(text)?;
+        if let Some(directory) = directory
+            && let Some(program) = words.iter_mut().find(|word| !is_assignment(word))
+            && program.contains('/')
+            && !program.starts_with(['/', '{'])
+        {
+            *program = format!("{directory}/{program}");
+        }
         let is_bare = |operator: &&str| {
             words.iter().any(|word| word == operator)
                 && text.split_whitespace().any(|word| word == *operator)
@@ -119,7 +135,7 @@ impl Template {
         Template::of_word(vec![Piece::Text(text)])
     }
 
-    /// The same command with these variables, each of which is one word `NAME=VALUE`. In an image, it always begins
+    /// The same command with these variables, each of which is one word `NAME=VALUE` or an option of `env`. In an image, it always begins
     /// with `env`, so that nothing takes its program for a real file.
     pub fn with_variables(mut self, variables: &[Template]) -> Template {
         if variables.is_empty() && !self.is_in_image {

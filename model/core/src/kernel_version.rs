@@ -155,6 +155,8 @@ behaviours! {
     /// Only the sync of a directory counts as one, and not that of a file which also makes the file's name durable.
     /// A crash after the sync of a file follows that part, too.
     6 => Timing DirectorySyncs,
+    /// A node can change the files of the real machine, in an overlay of its own.
+    6 => Correction HostOverlay,
 }
 
 /// A version of the simulated kernel. The default is the latest.

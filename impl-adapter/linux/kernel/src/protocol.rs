@@ -58,6 +58,11 @@ pub struct Boot {
     pub files: Vec<Cow<'static, [u8]>>,
     /// Folders such as `/tmp`, in which new files belong to this machine. The real ones stay readable.
     pub private_folders: Vec<PathBuf>,
+    /// Whether programs may change real files outside of the folders of the operating system. Only their own machine
+    /// sees the changes.
+    pub has_overlay: bool,
+    /// The signal that asks a server outside of a container to end, if it is not `SIGTERM`.
+    pub stop_signal: Option<i32>,
     /// Whether 127.0.0.1 leads to all machines, each of which has [its own ports](crate::server_ports).
     pub shares_loopback: bool,
     /// The limits for programs that never wait.
@@ -275,7 +280,7 @@ pub enum Input {
     InterruptByStop,
     /// Asks for [`Output::Usage`].
     Measure,
-    /// The signal `SIGTERM` or that of the container, for the first process. Those that a server or its sidecar leaves get it later.
+    /// The signal `SIGTERM` or the stop signal of the node, for the first process. Those that a server or its sidecar leaves get it later.
     Terminate,
     /// Starts a job.
     Spawn(Job),

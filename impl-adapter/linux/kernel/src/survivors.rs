@@ -10,6 +10,8 @@ use std::fmt;
 pub struct Survivors {
     /// Directories come before their entries.
     pub(crate) files: Vec<TemporaryFile>,
+    /// The paths at which the machine has replaced, added or removed a file of the real one.
+    pub(crate) claimed: BTreeSet<Vec<u8>>,
     /// The paths that a real machine may have in another state.
     pub(crate) doubts: BTreeMap<Vec<u8>, Doubt>,
     /// Those of System V shared memory and semaphores, whose content is not kept.
@@ -52,21 +54,33 @@ impl fmt::Display for Doubt {
     }
 }
 
+/// Whether a path is a folder, or in it.
+fn is_below(path: &[u8], folder: &[u8]) -> bool {
+    matches!(path.strip_prefix(folder), Some([] | [b'/', ..]))
+}
+
 impl Survivors {
-    /// Applies a reboot, which empties all temporary folders.
-    pub fn reboot(&mut self) {
+    /// Applies a reboot, which empties all temporary folders. Of the changes to the files of the real machine, it keeps
+    /// those up to the time `prepared` on the machine's wall clock.
+    pub fn reboot(&mut self, prepared: Option<Nanoseconds>) {
         const KIND: u32 = 0o170_000;
         const REGULAR: u32 = 0o100_000;
-        let files = std::mem::take(&mut self.files);
+        const DIRECTORY: u32 = 0o040_000;
+        let is_kept = |file: &TemporaryFile| {
+            prepared.is_some_and(|time| file.modified <= time || file.mode & KIND == DIRECTORY)
+                && self.claimed.iter().any(|path| is_below(&file.path, path))
+        };
+        let (kept, files): (Vec<_>, Vec<_>) =
+            std::mem::take(&mut self.files).into_iter().partition(is_kept);
+        self.claimed.retain(|path| kept.iter().any(|file| file.path == *path));
+        self.files = kept;
         self.doubts.retain(|_, doubt| matches!(doubt, Doubt::Synced));
         // No program can expect a file in `/run` to outlast a reboot.
         let run = format!("{}/", crate::protocol::RUN);
         let is_doubtful =
             |file: &&TemporaryFile| file.is_synced && !file.path.starts_with(run.as_bytes());
         for synced in files.iter().filter(is_doubtful) {
-            let holds = |file: &&TemporaryFile| {
-                matches!(synced.path.strip_prefix(&file.path[..]), Some([] | [b'/', ..]))
-            };
+            let holds = |file: &&TemporaryFile| is_below(&synced.path, &file.path);
             self.doubts
                 .extend(files.iter().filter(holds).map(|it| (it.path.clone(), Doubt::Synced)));
         }

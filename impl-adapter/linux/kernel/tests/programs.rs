@@ -11,6 +11,8 @@ mod daemons;
 mod facilities;
 #[path = "programs/lost_peers.rs"]
 mod lost_peers;
+#[path = "programs/overlay.rs"]
+mod overlay;
 #[path = "programs/processor.rs"]
 mod processor;
 #[path = "programs/snapshots.rs"]

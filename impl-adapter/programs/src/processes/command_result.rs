@@ -16,7 +16,7 @@ pub(super) fn describe_command(words: &[String]) -> String {
 pub(super) fn without_variables(words: &[String]) -> &[String] {
     let mut rest = words;
     while let [first, others @ ..] = rest
-        && (first == "env" || is_assignment(first))
+        && (first == "env" || first.starts_with("--chdir=") || is_assignment(first))
         && !others.is_empty()
     {
         rest = others;

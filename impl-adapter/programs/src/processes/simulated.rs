@@ -155,6 +155,9 @@ impl Simulated {
             private_folders: Boot::usual_private_folders(
                 self.kernel.has(KernelBehaviour::OwnRunDirectory),
             ),
+            // In real time, nodes would share these files.
+            has_overlay: self.kernel.has(KernelBehaviour::HostOverlay)
+                && self.system.time == Some(TimeKind::Virtual),
             shares_loopback: self.system.network == NetworkKind::Proxy,
             limits: Limits { busy: BUSY_MAX.as_nanos() as u64, ..Limits::default() },
             version: Some(self.kernel.to_byte()),
@@ -190,7 +193,8 @@ impl Simulated {
     }
 
     fn prepared_files(&self, words: &[String]) -> PreparedFiles {
-        let mut boot = self.boot();
+        // The nodes get only the disk of this machine.
+        let mut boot = Boot { has_overlay: false, ..self.boot() };
         boot.private_folders.push("/dev/shm".into());
         let limit = self.system.command_limit();
         let run = || prepare::run_once(boot, words, limit).map(Arc::from);

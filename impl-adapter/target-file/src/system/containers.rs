@@ -7,14 +7,13 @@ use super::container_keys::{SECRETS_FOLDER, health_command, literal_command};
 use super::document::Keys;
 use super::errors::KeyErrors;
 use super::keys::ContainerKeys;
-use super::{NodeSource, NodeSpec, Source, Topology, absolute_folder, invalid, optional_duration};
+use super::{NodeSource, NodeSpec, Source, Topology, absolute_folder, invalid};
 use crate::images::{Image, Store};
 use crate::search_path::STANDARD_PATH;
 use crate::sources::{files_below, read_text};
 use network::Endpoint;
 use schism_linux_kernel::{Base, Container, ImageFile, User};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 /// The names of the signals from 1 on; see signal(7).
 const SIGNALS: &str = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT STOP TSTP \
@@ -27,8 +26,6 @@ const FIRST_REAL_TIME_SIGNAL: i32 = 34;
 pub struct RoleContainer {
     pub image: Image,
     pub container: Container,
-    /// The time from the stop signal to `SIGKILL`, if it is not the usual one.
-    pub stop_timeout: Option<Duration>,
     pub host_name: Option<String>,
     endpoint: Endpoint,
 }
@@ -38,13 +35,17 @@ fn words(key: &str, text: &Option<String>) -> Result<Vec<String>, KeyErrors> {
         .ok_or_else(|| invalid(key, "a quote is not closed"))
 }
 
-fn parse_signal(text: &str) -> Option<i32> {
-    let text = text.trim().to_uppercase();
+/// The number of the signal that a value of `stop-signal` names.
+pub(super) fn parse_signal(written: &str) -> Result<i32, KeyErrors> {
+    let text = written.trim().to_uppercase();
     let name = text.strip_prefix("SIG").unwrap_or(&text);
     let named = SIGNALS.split(' ').position(|known| known == name).map(|index| index as i32 + 1);
     let real_time =
         || name.strip_prefix("RTMIN+")?.parse::<i32>().ok()?.checked_add(FIRST_REAL_TIME_SIGNAL);
-    named.or_else(real_time).or(name.parse().ok()).filter(|number| (1..=64).contains(number))
+    let number = named.or_else(real_time).or(name.parse().ok());
+    number.filter(|number| (1..=64).contains(number)).ok_or_else(|| {
+        invalid("stop-signal", format!("expected one such as SIGINT, found `{written}`"))
+    })
 }
 
 /// The user that `USER` or `USER:GROUP` means in an image, and its home. Each part is a name or a number.
@@ -166,17 +167,16 @@ impl RoleContainer {
                 .filter(|(name, _)| !unset.iter().any(|it| it == name))
                 .map(|(name, value)| (name.to_owned(), value.to_owned())),
         );
-        let signal = chosen(&own.stop_signal, &settings.stop_signal, "TERM");
-        let unknown =
-            || invalid("stop-signal", format!("expected one such as SIGINT, found `{signal}`"));
-        let directory = image.root.resolve(&chosen(&own.workdir, &settings.working_dir, "/"));
+        let text = |key| keys.values.get(key).and_then(toml::Value::as_str).map(str::to_owned);
+        let signal = chosen(&text("stop-signal"), &settings.stop_signal, "TERM");
+        let directory = image.root.resolve(&chosen(&text("workdir"), &settings.working_dir, "/"));
         let container = Container {
             name: String::new(),
             mounts: mounts::read(&own, &image, &keys.folder_of("volumes", folder))?,
             environment,
             directory: directory.map_err(|error| invalid("workdir", error))?.0,
             user,
-            stop_signal: parse_signal(&signal).ok_or_else(unknown)?,
+            stop_signal: parse_signal(&signal)?,
             hosts: network::extra_hosts(&own)?,
             has_init: own.init,
             keeps_input_open: own.stdin_open,
@@ -187,7 +187,6 @@ impl RoleContainer {
         }
         Ok(Some(RoleContainer {
             container,
-            stop_timeout: optional_duration("stop-timeout", &own.stop_timeout)?,
             endpoint: Endpoint::read(&own)?,
             host_name: own.hostname,
             image,

@@ -396,7 +396,7 @@ impl Keys {
 
     /// Removes a key of a table, with its entries and with the keys that need it.
     pub(super) fn remove(&mut self, table: &str, name: &str) {
-        let needs_it = |rule: &Rule| matches!(rule, Rule::Needs(other) if *other == name);
+        let needs_it = |rule: &Rule| matches!(rule, Rule::Needs(other) | Rule::RemovedWith(other) if *other == name);
         let is_removed = |path: &str| is_within(path, name) || rules_of(path).iter().any(needs_it);
         self.values.retain(|path, _| !path.strip_prefix(table).is_some_and(is_removed));
     }

@@ -1,5 +1,5 @@
 //! The table of the keys of target files. Each row gives the description, the type, the scope and the inheritance of
-//! one key. The reader, the JSON Schema and the lists of keys in the manual come from these rows.
+//! one key. The reader, the JSON Schema and the page of keys in the manual come from these rows.
 
 use super::search_order::FirstFolders;
 use super::{SIMULATED_NODES_MAX, workload_names};
@@ -85,6 +85,8 @@ pub(super) enum Rule {
     DefaultsTo(&'static str),
     /// It is an error without that key, and is removed together with it.
     Needs(&'static str),
+    /// It is removed together with that key, but does not need it.
+    RemovedWith(&'static str),
     /// A file that sets that key does not inherit this one through `extends`.
     ResetBy(&'static str),
     /// The boolean stands for this text.
@@ -275,6 +277,13 @@ keys! { ROLE_KEYS, RoleKeys {
     entrypoint: Option<String> = Command, Role, Needs("image"), Upgradable, ForJobs;
     /// The [restart policy](#restarts) for a node that exits by itself: `always`, `on-failure`, or `on-failure:3`.
     restart: Option<String> = Words, Role, Spelling(true, "always"), Spelling(false, "no");
+    /// The working directory of the node's commands: `{dir}` by default, or that of the image. Without an image, a
+    /// relative path starts at `{here}`.
+    workdir: Option<String> = Text, Role, RemovedWith("image"), ForJobs;
+    /// The signal that asks the node to shut down: `SIGTERM` by default, or that of the image.
+    stop_signal: Option<String> = Text, Role, RemovedWith("image"), ForJobs;
+    /// The time from the stop signal to `SIGKILL`: 10 s by default.
+    stop_timeout: Option<String> = Time, Role, RemovedWith("image"), ForJobs;
     /// Regular expressions for [log lines that fail the check](crashes.md#fatal-log-lines).
     fatal_log: Option<Vec<String>> = Lines, Role;
     /// The [ends of child processes](crashes.md#error-exits) that are routine: a program, a status or a signal, or a
@@ -409,18 +418,12 @@ keys! { CONTAINER_KEYS, ContainerKeys {
     image: String = Text, Role, Upgradable, ForJobs;
     /// The user that runs the container, as `"USER"` or `"USER:GROUP"`.
     image_user: Option<String> = Text, Role, Needs("image"), ForJobs;
-    /// The working directory.
-    workdir: Option<String> = Text, Role, Needs("image"), ForJobs;
     /// Volumes and bind mounts: `["data:/data", "./app.conf:/etc/app.conf:ro"]`.
     volumes: Option<String> = Words, Role, Needs("image"), ForJobs;
     /// Directories that are empty at each start.
     tmpfs: Option<String> = Words, Role, Needs("image"), ForJobs;
     /// `true` makes the root file system read-only.
     read_only: bool = Flag, Role, Needs("image"), ForJobs;
-    /// The signal that asks the container to shut down.
-    stop_signal: Option<String> = Text, Role, Needs("image"), ForJobs;
-    /// The time from the stop signal to `SIGKILL`: 10 s by default.
-    stop_timeout: Option<String> = Time, Role, Needs("image"), ForJobs;
     /// `true` if the command should not run as PID 1, as with `docker run --init`.
     init: bool = Flag, Role, Needs("image"), ForJobs;
     /// `true` keeps the container's standard input open.

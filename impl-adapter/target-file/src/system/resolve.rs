@@ -28,7 +28,10 @@ impl NodeSpec {
         let judge =
             errors.or_default(if file.is_hosted() { Ok(None) } else { system.judge_command(file) });
         let leads = errors.or_default(file.command_or_probe("leads", &file.leads));
+        let signal = file.stop_signal.as_deref().filter(|_| !file.scope.has_image);
         NodeSpec {
+            stop_signal: errors.or_default(signal.map(super::containers::parse_signal).transpose()),
+            stop_timeout: errors.or_default(optional_duration("stop-timeout", &file.stop_timeout)),
             source: source.clone(),
             failover: errors.or_default(file.failover()),
             client: errors.or_default(file.client()).0,

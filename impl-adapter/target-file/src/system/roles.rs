@@ -144,6 +144,9 @@ impl Topology {
             () if role.spec.port.is_some() => {
                 "a fixed `port` needs virtual time, where no other program has it"
             }
+            () if role.spec.stop_signal.is_some() || role.spec.stop_timeout.is_some() => {
+                "`stop-signal` and `stop-timeout` need virtual time"
+            }
             () if self.source.keys.date.is_some() => "a `date` needs virtual time",
             () => return None,
         })

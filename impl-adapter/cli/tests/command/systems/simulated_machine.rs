@@ -205,3 +205,15 @@ fn nodes_share_only_the_temporary_files_that_have_names() {
         assert_eq!(report.contains("probe"), !is_shared, "{report}");
     }
 }
+
+#[test]
+fn each_node_changes_its_own_copy_of_the_project_and_a_power_loss_keeps_what_was_prepared() {
+    let keys = "survives = 'power-loss'\nfatal-log = ['^BUG']\ntests = 'tests'
+        roles.api = { nodes = 2, workdir = '.', prepare = './build {id}', start = './api {id}' }";
+    let api = r#"[ "$(cat built)" = "$1" ] || echo BUG; echo started >>log; sleep 9999"#;
+    let scripts = [("build", "echo $1 >>built"), ("api", api), ("tests/finally_a", "")];
+    let target = super::whole_systems::Target::new(keys, &scripts);
+    target.write("steps", "nodes 2 quiet version 6 survives power-loss; @1s power-loss api-1");
+    target.expect("replay steps --target my.toml", 0, "passed");
+    assert!(!target.0.path().join("built").exists());
+}

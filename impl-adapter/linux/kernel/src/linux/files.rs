@@ -1,7 +1,8 @@
 //! The files of a node. They are real, in a folder that programs see at the same path in every run. Each
-//! change of its disk goes through the recorder of `schism-files-tracer`, and becomes an output. All other
-//! files of the real machine can only be read. A container has other files in place of those; see `containers.rs`.
+//! change of its disk goes through the recorder of `schism-files-tracer`, and becomes an output. The other
+//! files of the real machine never change; see `overlay.rs`. A container has other files in place of those; see `containers.rs`.
 
+mod accounts;
 mod adoption;
 mod aliases;
 mod asynchronous;
@@ -14,10 +15,10 @@ mod locks;
 mod mappings;
 mod names;
 mod open;
+mod overlay;
 mod owners;
 mod paths;
 mod restrictions;
-mod services;
 mod special;
 mod stamps;
 mod survivors;
@@ -54,7 +55,7 @@ const CORRUPTION: usize = 3;
 
 pub(super) struct Files {
     paths: paths::Paths,
-    accounts: services::Accounts,
+    accounts: accounts::Accounts,
     pub containers: containers::Containers,
     volumes: volumes::Volumes,
     folder: LocalFolder,
@@ -117,7 +118,7 @@ impl Files {
     pub(super) fn new() -> Files {
         Files {
             paths: paths::Paths::default(),
-            accounts: services::Accounts::default(),
+            accounts: accounts::Accounts::default(),
             containers: containers::Containers::default(),
             volumes: volumes::Volumes::default(),
             folder: LocalFolder::new(crate::FOLDER.into()),

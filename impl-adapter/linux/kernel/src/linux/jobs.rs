@@ -97,17 +97,23 @@ impl Kernel {
     /// Asks the first process to end, and after it each process of a server or a sidecar that has no parent.
     pub(super) fn terminate(&mut self) {
         let (first, outer) = (self.processes.first, self.outer_process());
-        let signal = self.boot.container.as_ref().map_or(libc::SIGTERM, |it| it.stop_signal);
-        let next: Vec<Id> = if self.processes.all.contains_key(&first) {
-            vec![first]
+        let of_container = self.boot.container.as_ref().map(|it| it.stop_signal);
+        let signal = of_container.or(self.boot.stop_signal).unwrap_or(libc::SIGTERM);
+        let next: Vec<(Id, i32)> = if self.processes.all.contains_key(&first) {
+            vec![(first, signal)]
         } else {
             let jobs = self.processes.jobs.running.iter().filter(|(_, it)| it.1 != JobKind::Tool);
-            let processes = jobs.flat_map(|(job, _)| self.processes_of(*job));
-            processes.filter(|process| process.parent == outer).map(|process| process.id).collect()
+            let orphans = jobs.flat_map(|(job, (_, kind))| {
+                // A server that has daemonised is no longer the first process.
+                let own = self.boot.stop_signal.filter(|_| *kind == JobKind::Server);
+                let orphans = self.processes_of(*job).filter(move |it| it.parent == outer);
+                orphans.map(move |process| (process.id, own.unwrap_or(libc::SIGTERM)))
+            });
+            orphans.collect()
         };
-        for id in next {
+        for (id, signal) in next {
             if self.processes.jobs.terminated.get_or_insert_default().insert(id) {
-                self.raise(id, if id == first { signal } else { libc::SIGTERM });
+                self.raise(id, signal);
             }
         }
     }

@@ -34,10 +34,12 @@ fn a_daemon_can_switch_to_its_account_and_give_it_files() {
 #[test]
 fn a_log_directory_is_private_and_starts_empty() {
     let Some(folder) = find_directory("/var/log", |_| true) else { return };
-    let script =
-        format!("cd '{}'; ls; echo new >> schism.log; ls; cat schism.log", folder.display());
+    let script = format!(
+        "cd '{}'; echo new >> schism.log; find . -type f; cat schism.log",
+        folder.display()
+    );
     let run = shell(&script);
-    assert_eq!(run.lines, ["schism.log", "new"]);
+    assert_eq!(run.lines, ["./schism.log", "new"]);
     assert_eq!(run.unsupported, [""; 0]);
     assert!(!shell_in_version_4(&script).lines.contains(&"new".to_owned()));
     assert!(!folder.join("schism.log").exists());

@@ -11,7 +11,7 @@ use crate::processes::assertions::Assertions;
 use crate::processes::command_result::without_variables;
 use crate::processes::exit::RECOVERY_TIME;
 use crate::processes::operator_protocol::{Place, Printed, Request, Status};
-use crate::processes::system::{FactPatterns, MatchedPatterns, NodeSpec, RoleContainer};
+use crate::processes::system::{FactPatterns, MatchedPatterns, NodeSpec};
 use crate::processes::traffic::Traffic;
 use schism::any_node::AnySpec;
 use schism::fact::ReportedFact;
@@ -238,10 +238,11 @@ impl Server {
             machine: start_machine(
                 Boot {
                     keeps_snapshot,
+                    stop_signal: own.stop_signal,
                     shared_sources: observations.volumes.borrow().shared.clone(),
                     ..system.boot_of_node(own.container(), io)
                 },
-                own.container(),
+                own.stop_timeout.unwrap_or(GRACE_PERIOD),
                 io,
             ),
             serves_clients: system.system.spec_of(io.id()).has_client(),
@@ -296,7 +297,7 @@ impl Server {
                     shared_sources,
                     ..self.system.boot_of_node(None, io)
                 };
-                self.machine = start_machine(boot, None, io);
+                self.machine = start_machine(boot, GRACE_PERIOD, io);
                 self.jobs
                     .observations
                     .volumes
@@ -337,16 +338,11 @@ impl Server {
     }
 }
 
-fn start_machine(
-    boot: Boot,
-    container: Option<&RoleContainer>,
-    io: &mut Io<Server>,
-) -> NodeMachine {
+fn start_machine(boot: Boot, grace_period: Duration, io: &mut Io<Server>) -> NodeMachine {
     let nothing = Command { arguments: Vec::new(), directory: FOLDER.into() };
     let start = &|boot: &Boot| Machine::start_command(boot, &nothing);
     // A call that is not simulated may follow from one rare fault, so other runs go on.
     let unsupported = Arc::default();
-    let grace_period = container.and_then(|own| own.stop_timeout).unwrap_or(GRACE_PERIOD);
     let launch = Launch { boot, start, grace_period, unsupported };
     let mut machine = NodeMachine::start(launch, io);
     machine.offset_wall_clock(CLOCK_SPREAD * io.id().index() as u32);

@@ -60,6 +60,10 @@ pub struct NodeSpec {
     /// The command of a program that runs beside that of each node.
     pub sidecar: Option<Template>,
     pub restart: Option<RestartPolicy>,
+    /// The value of `stop-signal`. A container has its own.
+    pub stop_signal: Option<i32>,
+    /// The time from the stop signal to `SIGKILL`, if it is not the usual one.
+    pub stop_timeout: Option<std::time::Duration>,
     pub fatal_log: crate::system::fatal_log::FatalLog,
     pub prepare: Option<Template>,
     /// Whether `prepare` runs only once, and all nodes get a copy of its result.

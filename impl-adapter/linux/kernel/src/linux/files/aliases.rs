@@ -1,17 +1,13 @@
-//! Finds the real files behind each [`Alias`]. Below a writable one, new and changed files belong to the machine.
+//! Finds the real files behind each [`Alias`].
 
-use super::paths::{Entry, Location, Paths, Place, as_path, below, parent};
-use crate::linux::{CallResult, Kernel};
+use super::paths::{as_path, below};
 use crate::{Alias, Boot};
-use std::fs;
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::ffi::OsStringExt;
 
 #[derive(Default)]
 pub(super) struct Aliases {
     /// Each comes before its parents.
     levels: Vec<Level>,
-    /// The real folder with the machine's own files, at their whole paths.
-    changes: Vec<u8>,
 }
 
 struct Level {
@@ -37,8 +33,7 @@ impl Aliases {
                 is_writable,
             })
         };
-        let changes = [boot.folder.as_os_str().as_bytes(), b"/changes"].concat();
-        Aliases { levels: boot.aliases.iter().flat_map(levels).collect(), changes }
+        Aliases { levels: boot.aliases.iter().flat_map(levels).collect() }
     }
 
     /// The paths of all aliases and of the folders on their ways.
@@ -55,53 +50,7 @@ impl Aliases {
         self.find(path).map(|level| [&level.real, &path[level.path.len()..]].concat())
     }
 
-    /// The real path of the machine's own version, if this one is below a writable alias.
-    pub(super) fn changed_path(&self, path: &[u8]) -> Option<Vec<u8>> {
-        self.find(path).filter(|level| level.is_writable).map(|_| [&self.changes, path].concat())
-    }
-}
-
-impl Paths {
-    /// The real path of a file below an alias, if the file belongs to the machine.
-    pub(super) fn own_path_below_alias(&mut self, path: &[u8]) -> Option<Vec<u8>> {
-        let changed = self.aliases.changed_path(path)?;
-        let start = self.aliases.find(path)?.path.len();
-        let mut ends =
-            (start + 1..=path.len()).filter(|end| path.get(*end).is_none_or(|it| *it == b'/'));
-        let end =
-            ends.find(|end| *self.host_entry(&path[..*end]) == Entry::Missing(libc::ENOENT))?;
-        // After an error, the call with this path fails.
-        let _ = fs::create_dir_all(as_path(&self.aliases.changed_path(parent(&path[..end]))?));
-        Some(changed)
-    }
-
-    /// Adds the machine's own names to those of a real directory, and removes those that it has removed.
-    pub(super) fn merge_names(&self, folder: &[u8], names: &mut Vec<(Vec<u8>, Option<u64>, u8)>) {
-        if let Some(real) = self.aliases.real_path(folder) {
-            names.retain(|(name, ..)| !is_output(&real, name));
-        }
-        let Some(changed) = self.aliases.changed_path(folder) else { return };
-        let is_own = |name: &[u8]| self.is_missing_on_host(&[folder, b"/", name].concat());
-        names.retain(|(name, ..)| !is_own(name));
-        let own = fs::read_dir(as_path(&changed)).into_iter().flatten().flatten();
-        let own = own.map(|entry| entry.file_name().into_vec()).filter(|name| is_own(name));
-        names.extend(own.map(|name| (name, None, libc::DT_UNKNOWN)));
-    }
-}
-
-impl Kernel {
-    /// Gives the machine its own copy of a file that a call is about to change, if its alias allows that.
-    pub(super) fn copy_before_change(&mut self, place: &mut Place) -> CallResult {
-        let paths = &mut self.files.paths;
-        if matches!(place.location, Location::Host)
-            && let Some(changed) = paths.aliases.changed_path(&place.path)
-            && *paths.host_entry(&place.path) == Entry::File
-        {
-            fs::create_dir_all(as_path(parent(&changed)))?;
-            fs::copy(as_path(&place.real()), as_path(&changed))?;
-            paths.hide(&place.path);
-            place.location = Location::Own(changed);
-        }
-        Ok(())
+    pub(super) fn is_writable(&self, path: &[u8]) -> bool {
+        self.find(path).is_some_and(|level| level.is_writable)
     }
 }

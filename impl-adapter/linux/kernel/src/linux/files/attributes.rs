@@ -4,7 +4,8 @@
 use super::Files;
 use super::containers::BaseFile;
 use super::open::real_link;
-use super::paths::{AtFlags, Entry, Location, Place, below};
+use super::overlay::Change;
+use super::paths::{AtFlags, Entry, Follow, Location, Place, below};
 use super::special::Special;
 use crate::Nanoseconds;
 use crate::linux::clock::{Clock, Timespec};
@@ -342,6 +343,7 @@ impl Kernel {
                 return Ok(self.real_status(&rustix::fs::lstat(place.real())?, true));
             }
             Location::Host => {
+                self.note_doubtful_status(&place.path);
                 if let Entry::Missing(error) = self.files.paths.host_entry(&place.path) {
                     return fail(*error);
                 }
@@ -465,6 +467,7 @@ impl Kernel {
         wanted: u32,
         flags: AtFlags,
     ) -> CallResult {
+        const WRITE: u32 = libc::W_OK as u32;
         if wanted > 0o7 {
             return fail(EINVAL);
         }
@@ -475,8 +478,10 @@ impl Kernel {
             _ if self.files.containers.index_for(&place.path).is_some() => {
                 self.check_access(&place, &status, wanted)
             }
-            Location::Host if wanted & libc::W_OK as u32 != 0 => fail(libc::EROFS),
-            Location::Host if mode & S_IFMT != libc::S_IFLNK => {
+            Location::Host if wanted & WRITE != 0 && !self.files.paths.may_claim(&place.path) => {
+                fail(libc::EROFS)
+            }
+            Location::Host if mode & S_IFMT != libc::S_IFLNK && wanted & WRITE == 0 => {
                 Ok(rustix::fs::access(place.real(), Access::from_bits_retain(wanted))?)
             }
             _ if mode >> 6 & wanted == wanted => Ok(()),
@@ -493,12 +498,20 @@ impl Kernel {
     ) -> CallResult<(Status, Option<Vec<u8>>)> {
         let mut place = self.find_place(directory, path, flags)?;
         match place.location {
+            Location::Object(id) if self.is_real_file(id) => {
+                place = self.resolve_for_kernel(&place.path, Follow::Never)?;
+            }
             Location::Object(id) => self.adopt_open_file(id)?,
             Location::Base(_) => self.adopt(&mut place)?,
             _ => {}
         }
+        self.copy_before_change(&mut place, Change::Edit)?;
         let status = self.status_of(&place)?;
         let real = match place.location {
+            Location::Host if self.is_writable_directory(&place) => {
+                self.shadow_attributes(&status);
+                Some(self.files.paths.overlay.real_path(&place.path))
+            }
             Location::Own(_) => Some(place.real()),
             Location::Host | Location::Base(_) => return self.refuse_change(&place.path, EPERM),
             Location::Special(_) => return fail(EPERM),

@@ -2,6 +2,7 @@
 
 use super::content::OpenFile;
 use super::open::real_link;
+use super::overlay::Change;
 use super::paths::{
     AtFlags, DELETED, Entry, Follow, Location, Place, WORKING_DIRECTORY, as_path, below, parent,
 };
@@ -40,9 +41,14 @@ impl Kernel {
     }
 
     /// Resolves a name that a call changes.
-    fn find_name(&mut self, directory: Descriptor, path: Pointer<u8>) -> CallResult<Place> {
+    fn find_name(
+        &mut self,
+        directory: Descriptor,
+        path: Pointer<u8>,
+        change: Change,
+    ) -> CallResult<Place> {
         let mut place = self.resolve_path(directory, &self.read_path(path)?, Follow::Never)?;
-        self.copy_before_change(&mut place)?;
+        self.copy_before_change(&mut place, change)?;
         Ok(place)
     }
 
@@ -108,7 +114,7 @@ impl Kernel {
         path: Pointer<u8>,
         mode: u32,
     ) -> CallResult {
-        let place = self.find_name(directory, path)?;
+        let place = self.find_name(directory, path, Change::Create)?;
         let mode = libc::S_IFDIR | mode & 0o7777;
         self.create_name(&place, mode, &|real, mode| rustix::fs::mkdir(real, mode)).map(drop)
     }
@@ -126,7 +132,7 @@ impl Kernel {
             libc::S_IFSOCK => FileType::Socket,
             _ => return fail(libc::EPERM),
         };
-        let place = self.find_name(directory, path)?;
+        let place = self.find_name(directory, path, Change::Create)?;
         let mode = kind.as_raw_mode() | mode & 0o7777;
         self.files.attributes.has_fifos |= kind == FileType::Fifo;
         self.create_name(&place, mode, &|real, mode| rustix::fs::mknodat(CWD, real, kind, mode, 0))
@@ -139,6 +145,7 @@ impl Kernel {
         if self.files.containers.current.is_none() && self.files.paths.hide_host_file(&place.path) {
             place.location = self.locate(&place.path);
         }
+        self.copy_before_change(&mut place, Change::Create)?;
         let create = |real: &[u8], mode| rustix::fs::mknodat(CWD, real, FileType::Socket, mode, 0);
         match self.create_name(&place, libc::S_IFSOCK | 0o777, &create) {
             Err(crate::linux::Interruption::Error(libc::EEXIST)) => fail(libc::EADDRINUSE),
@@ -175,7 +182,7 @@ impl Kernel {
         path: Pointer<u8>,
     ) -> CallResult {
         let target = self.read_path(target)?;
-        let place = self.find_name(directory, path)?;
+        let place = self.find_name(directory, path, Change::Create)?;
         self.files.paths.needs_lookups = true;
         self.create_name(&place, libc::S_IFLNK | 0o777, &|real, _| {
             rustix::fs::symlink(&target[..], real)
@@ -194,7 +201,7 @@ impl Kernel {
     ) -> CallResult {
         let lookup = if flags.has(AtFlags::FOLLOW) { flags } else { flags | AtFlags::NO_FOLLOW };
         let mut old = self.find_place(old_directory, old_path, lookup)?;
-        let new = self.find_name(directory, path)?;
+        let new = self.find_name(directory, path, Change::Create)?;
         if self.files.containers.current.is_some() {
             self.status_of(&old)?;
         }
@@ -204,6 +211,9 @@ impl Kernel {
         self.check_new_name(&new)?;
         self.adopt_parent(&new.path, SharedUseKind::Change)?;
         self.adopt(&mut old)?;
+        if self.files.paths.overlay.has(&new.path) {
+            self.copy_before_change(&mut old, Change::Edit)?;
+        }
         let (from, follow) = match old.location {
             Location::Own(_) => (old.real(), rustix::fs::AtFlags::empty()),
             Location::Object(id) if self.file(id)?.is_own => {
@@ -234,7 +244,7 @@ impl Kernel {
         path: Pointer<u8>,
         flags: AtFlags,
     ) -> CallResult {
-        let place = self.find_name(directory, path)?;
+        let mut place = self.find_name(directory, path, Change::Edit)?;
         let removes_directory = flags == AtFlags::REMOVE_DIRECTORY;
         match place.last_dots {
             _ if !removes_directory && flags != AtFlags::NONE => return fail(EINVAL),
@@ -243,7 +253,11 @@ impl Kernel {
             Some(_) => return fail(libc::ENOTEMPTY),
             None => {}
         }
-        if !removes_directory {
+        if removes_directory {
+            self.claim_directory(&mut place, libc::ENOTEMPTY)?;
+        } else if self.is_writable_directory(&place) {
+            return fail(libc::EISDIR);
+        } else {
             self.files.doubts.remove(&place.path);
         }
         self.remove_name(&place, removes_directory)
@@ -278,8 +292,11 @@ impl Kernel {
         path: Pointer<u8>,
         flags: u32,
     ) -> CallResult {
-        let old = self.find_name(old_directory, old_path)?;
-        let new = self.find_name(directory, path)?;
+        let mut old = self.find_name(old_directory, old_path, Change::Edit)?;
+        let mut new = self.find_name(directory, path, Change::Edit)?;
+        // Like overlayfs, this moves no real files along with their directory. `mv` then copies them.
+        self.claim_directory(&mut old, EXDEV)?;
+        self.claim_directory(&mut new, libc::ENOTEMPTY)?;
         self.rename(old, new, flags)
     }
 
@@ -476,6 +493,10 @@ impl Kernel {
                 paths.uses.push(FileUse::Listing(paths.host_path(&directory.path)));
                 paths.merge_names(&directory.path, found);
             }
+            if !self.files.paths.is_mount(&directory.path) {
+                self.verify_known_names(&directory.path);
+            }
+            let paths = &self.files.paths;
             let names = paths.further_names(&directory.path).into_iter();
             names.map(|name| (name, libc::DT_UNKNOWN)).collect()
         };

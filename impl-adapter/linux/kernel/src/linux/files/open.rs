@@ -2,6 +2,7 @@
 
 use super::containers::{BaseFile, ENGINE_FILES};
 use super::content::{OpenFile, Position};
+use super::overlay::Change;
 use super::paths::{Entry, Follow, Location, Place, WORKING_DIRECTORY, as_path, parent};
 use super::restrictions::Restrictions;
 use super::special::Special;
@@ -83,9 +84,7 @@ impl Kernel {
         {
             place.location = self.locate(&place.path);
         }
-        if changes_file(flags) {
-            self.copy_before_change(&mut place)?;
-        }
+        self.prepare_overlay(&mut place, flags)?;
         self.prepare_opening(&mut place, flags)?;
         if flags.has(OpenFlags::TRUNCATE) || follow == Follow::Never {
             self.forget_doubt(&place.path);
@@ -123,6 +122,24 @@ impl Kernel {
             self.announce_at(&place, libc::IN_MODIFY);
         }
         Ok(descriptor)
+    }
+
+    /// Lets the machine have its own version of a real file that is created, or opened for a change.
+    fn prepare_overlay(&mut self, place: &mut Place, flags: OpenFlags) -> CallResult {
+        if flags.has(OpenFlags::TEMPORARY) && self.is_writable_directory(place) {
+            let real = self.files.paths.overlay.real_path(&place.path);
+            std::fs::create_dir_all(as_path(&real))?;
+            place.location = Location::Own(real);
+            return Ok(());
+        }
+        let change = match flags {
+            _ if flags.has(OpenFlags::CREATE | OpenFlags::EXCLUSIVE) => Change::Create,
+            _ if flags.has(OpenFlags::TRUNCATE) => Change::Replace,
+            _ if flags.writes() => Change::Edit,
+            _ if flags.has(OpenFlags::CREATE) => Change::Create,
+            _ => return Ok(()),
+        };
+        self.copy_before_change(place, change)
     }
 
     /// Lets a container have its own copy of a file that is opened for a change, or of the directory of a new one.
@@ -403,6 +420,15 @@ impl Kernel {
     fn reopen(&mut self, id: ObjectId, flags: OpenFlags) -> CallResult<Descriptor> {
         if changes_file(flags) {
             self.adopt_open_file(id)?;
+            if self.is_real_file(id) {
+                let path = self.describe_object(id);
+                let mut place = self.resolve_for_kernel(&path, Follow::Never)?;
+                self.copy_before_change(&mut place, Change::Edit)?;
+                if let Location::Own(real) = &place.location {
+                    let body = self.open_own(&path, real, flags, 0)?;
+                    return Ok(self.add_opened(body, flags));
+                }
+            }
         }
         let body = match &self.descriptors[id].body {
             Body::Pipe(end) => return self.open_fifo(end.number(), flags),

@@ -3,15 +3,14 @@
 
 use super::aliases::Aliases;
 use super::containers::BaseFile;
+use super::overlay::Overlay;
 use super::restrictions::Restrictions;
-use super::services::{ServiceFolder, belongs_to_service, possible_folders};
 use super::special::Special;
 use crate::Boot;
 use crate::linux::arguments::flags;
 use crate::linux::descriptors::{Body, Descriptor, ObjectId};
 use crate::linux::used_files::FileUse;
 use crate::linux::{CallResult, Kernel, fail, unsupported};
-use crate::version::KernelBehaviour;
 use libc::{ENOENT, ENOTDIR};
 use schism_linux_trap::{Errno, Pointer};
 use std::collections::BTreeMap;
@@ -114,8 +113,7 @@ struct Mount {
 pub(super) struct Paths {
     /// The first one that has a path decides.
     mounts: Vec<Mount>,
-    /// The start of the real paths of services' directories. `None` if this version of the kernel has none.
-    service_base: Option<Vec<u8>>,
+    pub overlay: Overlay,
     pub aliases: Aliases,
     /// The names of the real machine that were looked up. They count as constant.
     host: BTreeMap<Vec<u8>, Entry>,
@@ -187,8 +185,7 @@ impl Paths {
                 ..own(format!("/{index}").as_bytes())
             });
         }
-        self.service_base =
-            boot.has(KernelBehaviour::PackagedDaemons).then(|| [base, b"/service"].concat());
+        self.overlay = Overlay::new(boot);
         self.aliases = Aliases::new(boot);
         self.mounts[0].create()?;
         if boot.container.is_some() {
@@ -198,32 +195,13 @@ impl Paths {
         Ok(boot.folder.join("data"))
     }
 
-    /// Makes the directories of services on the way to a path private. A machine gets only those that it uses, so other
-    /// packages on the computer do not affect it.
-    fn mount_service_folders(&mut self, path: &[u8]) {
-        for (folder, kind) in possible_folders(path) {
-            let Some(base) = self.service_base.clone() else { return };
-            let shows_host = kind == ServiceFolder::State;
-            if self.is_mount(folder)
-                || *self.host_entry(folder) != Entry::Directory
-                || (shows_host && !belongs_to_service(folder))
-            {
-                continue;
-            }
-            let real = [base, self.mounts.len().to_string().into_bytes()].concat();
-            let mount = Mount { path: folder.to_vec(), real, shows_host, is_created: false };
-            let outer = self.mounts.iter().position(|it| below(folder, &it.path).is_some());
-            self.mounts.insert(outer.unwrap_or(self.mounts.len()), mount);
-        }
-    }
-
     /// The path of a file on the real machine.
     pub(super) fn host_path(&self, path: &[u8]) -> Vec<u8> {
         self.aliases.real_path(path).unwrap_or_else(|| path.to_vec())
     }
 
     /// Whether the user may change neither a real file nor its folder. Root counts as an ordinary user in the folders of the system.
-    fn is_protected(&self, path: &[u8]) -> bool {
+    pub(super) fn is_protected(&self, path: &[u8]) -> bool {
         let is_in = |folder: &str| below(path, folder.as_bytes()).is_some();
         let is_of_system =
             (SYSTEM_FOLDERS.into_iter().any(is_in) && !is_in("/var/tmp")) || parent(path) == b"/";
@@ -251,26 +229,22 @@ impl Paths {
             let real = self.host.iter().filter(|(_, entry)| !matches!(entry, Entry::Missing(_)));
             paths.extend(real.map(|(path, _)| &path[..]));
         }
-        let children = paths.into_iter().filter(|path| parent(path) == folder);
-        let names = children.filter_map(|path| split(path).into_iter().next());
-        names.chain(self.real_state_names(folder)).collect()
+        let is_removed = |path: &[u8]| {
+            self.overlay.has(path) && rustix::fs::lstat(self.overlay.real_path(path)).is_err()
+        };
+        let children = paths.into_iter().filter(|path| parent(path) == folder && !is_removed(path));
+        children.filter_map(|path| split(path).into_iter().next()).collect()
     }
 
-    /// The real names that a folder still shows, if it is the private state directory of a service.
-    fn real_state_names(&self, folder: &[u8]) -> Vec<Vec<u8>> {
-        let is_state = possible_folders(folder).contains(&(folder, ServiceFolder::State));
-        if !is_state || !self.is_mount(folder) {
-            return Vec::new();
-        }
-        let entries = fs::read_dir(as_path(folder)).into_iter().flatten().flatten();
-        let names = entries.map(|entry| entry.file_name().into_vec());
-        names.filter(|name| !self.is_missing_on_host(&[folder, b"/", name].concat())).collect()
+    fn look_up_on_host(&self, path: &[u8]) -> Entry {
+        let entry = look_up(&self.host_path(path), false);
+        if self.overlay.hides(path, &entry) { Entry::Missing(ENOENT) } else { entry }
     }
 
     pub(super) fn host_entry(&mut self, path: &[u8]) -> &Entry {
         if !self.host.contains_key(path) {
             let real = self.host_path(path);
-            self.host.insert(path.to_vec(), look_up(&real, false));
+            self.host.insert(path.to_vec(), self.look_up_on_host(path));
             self.uses.push(if real == path {
                 FileUse::Lookup(real)
             } else {
@@ -283,23 +257,19 @@ impl Paths {
     /// Whether the real machine lacks a name of a listing. That is no use of the file, so a hand-over does not copy it.
     pub(super) fn is_missing_on_host(&self, path: &[u8]) -> bool {
         let known = self.host.get(path).cloned();
-        matches!(known.unwrap_or_else(|| look_up(&self.host_path(path), false)), Entry::Missing(_))
+        matches!(known.unwrap_or_else(|| self.look_up_on_host(path)), Entry::Missing(_))
     }
 
     /// Lets the node have its own file in place of a real one, if that is right in a private folder.
     pub(super) fn hide_host_file(&mut self, path: &[u8]) -> bool {
-        self.mount_service_folders(parent(path));
         let is_private =
             self.mounts.iter().any(|mount| mount.shows_host && mount.path == parent(path));
-        let is_hidden = is_private && *self.host_entry(path) == Entry::File;
+        let is_hidden =
+            is_private && !self.overlay.has(path) && *self.host_entry(path) == Entry::File;
         if is_hidden {
-            self.hide(path);
+            self.host.insert(path.to_vec(), Entry::Missing(ENOENT));
         }
         is_hidden
-    }
-
-    pub(super) fn hide(&mut self, path: &[u8]) {
-        self.host.insert(path.to_vec(), Entry::Missing(ENOENT));
     }
 
     /// The folders besides the disk, each with its real path and the one that programs see.
@@ -315,11 +285,15 @@ impl Paths {
 
     /// The real path, if this one is in the node's folders.
     pub(super) fn own_path(&mut self, path: &[u8]) -> Option<Vec<u8>> {
-        if self.aliases.real_path(path).is_some() {
-            return self.own_path_below_alias(path);
+        if self.overlay.has(path) {
+            return Some(self.overlay.real_path(path));
+        } else if self.aliases.real_path(path).is_some() {
+            return None;
         }
-        self.mount_service_folders(path);
-        let index = self.mounts.iter().position(|mount| below(path, &mount.path).is_some())?;
+        let Some(index) = self.mounts.iter().position(|mount| below(path, &mount.path).is_some())
+        else {
+            return self.claim_closed_directory(path);
+        };
         let rest = &path[self.mounts[index].path.len()..];
         if self.mounts[index].shows_host && !rest.is_empty() {
             let deeper =

@@ -173,6 +173,9 @@ impl Files {
     /// Creates the temporary files of the last life.
     pub(super) fn restore_temporary_files(&mut self, boot: &Boot) -> io::Result<()> {
         self.doubts.clone_from(&boot.survivors.doubts);
+        for path in &boot.survivors.claimed {
+            self.paths.overlay.claim(path)?;
+        }
         let mut modes = Vec::new();
         for file in &boot.survivors.files {
             self.paths.hide_host_file(&file.path);
@@ -209,37 +212,41 @@ impl Files {
         let mut entries: Vec<_> = fs::read_dir(real).into_iter().flatten().flatten().collect();
         entries.sort_by_key(fs::DirEntry::file_name);
         for entry in entries {
-            let Ok(data) = entry.metadata() else { continue };
-            let real = entry.path();
             let path = [folder, b"/", entry.file_name().as_bytes()].concat();
-            let content = match data.file_type() {
-                kind if kind.is_symlink() => {
-                    fs::read_link(&real).map(|target| target.into_os_string().into_vec())
-                }
-                kind if !kind.is_file() => Ok(Vec::new()),
-                _ if data.len() > SIZE_MAX => Err(io::ErrorKind::FileTooLarge.into()),
-                _ => set_mode(&real, 0o600).and_then(|()| fs::read(&real)),
-            };
-            let number = self.number_of(data.dev(), data.ino());
-            if content.is_err() {
-                into.doubts.insert(path.clone(), Doubt::TooLarge);
-            } else if is_cut && data.is_file() && self.changed_after_disk.contains(&number) {
-                into.doubts.insert(path.clone(), Doubt::ChangedAtCrash);
+            self.collect_file(&entry.path(), &path, into, is_cut);
+        }
+    }
+
+    /// Adds a file, or a folder with all that is below it.
+    fn collect_file(&mut self, real: &Path, path: &[u8], into: &mut Survivors, is_cut: bool) {
+        let Ok(data) = fs::symlink_metadata(real) else { return };
+        let content = match data.file_type() {
+            kind if kind.is_symlink() => {
+                fs::read_link(real).map(|target| target.into_os_string().into_vec())
             }
-            into.files.push(TemporaryFile {
-                path: path.clone(),
-                mode: data.mode(),
-                content: content.unwrap_or_default(),
-                modified: self
-                    .attributes
-                    .modified(number)
-                    .map_or(Ok(0), Timespec::to_nanoseconds)
-                    .unwrap_or(0),
-                is_synced: data.is_file() && self.synced_elsewhere.contains(&number),
-            });
-            if data.is_dir() {
-                self.collect(&real, &path, into, is_cut);
-            }
+            kind if !kind.is_file() => Ok(Vec::new()),
+            _ if data.len() > SIZE_MAX => Err(io::ErrorKind::FileTooLarge.into()),
+            _ => set_mode(real, 0o600).and_then(|()| fs::read(real)),
+        };
+        let number = self.number_of(data.dev(), data.ino());
+        if content.is_err() {
+            into.doubts.insert(path.to_vec(), Doubt::TooLarge);
+        } else if is_cut && data.is_file() && self.changed_after_disk.contains(&number) {
+            into.doubts.insert(path.to_vec(), Doubt::ChangedAtCrash);
+        }
+        into.files.push(TemporaryFile {
+            path: path.to_vec(),
+            mode: data.mode(),
+            content: content.unwrap_or_default(),
+            modified: self
+                .attributes
+                .modified(number)
+                .map_or(Ok(0), Timespec::to_nanoseconds)
+                .unwrap_or(0),
+            is_synced: data.is_file() && self.synced_elsewhere.contains(&number),
+        });
+        if data.is_dir() {
+            self.collect(real, path, into, is_cut);
         }
     }
 }
@@ -251,6 +258,11 @@ impl Kernel {
         for (real, folder) in self.files.paths.temporary_folders() {
             self.files.collect(as_path(&real), &folder, &mut survivors, is_cut);
         }
+        survivors.claimed.clone_from(&self.files.paths.overlay.claimed);
+        for path in survivors.claimed.clone() {
+            let real = self.files.paths.overlay.real_path(&path);
+            self.files.collect_file(as_path(&real), &path, &mut survivors, is_cut);
+        }
         let keys = self.segments.keys().chain(self.semaphores.keys());
         survivors.keys = keys.chain(self.boot.survivors.keys.iter().copied()).collect();
         survivors.keys.remove(&libc::IPC_PRIVATE);
@@ -261,6 +273,16 @@ impl Kernel {
     pub(super) fn verify_known(&mut self, path: &[u8]) {
         if let Some(doubt) = self.files.doubts.get(path) {
             self.report_unsupported(format!("reads `{}`, {doubt}", as_path(path).display()));
+        }
+    }
+
+    /// The same for the names in a folder, if a reboot has removed a synced file from it.
+    pub(super) fn verify_known_names(&mut self, folder: &[u8]) {
+        let is_lost = |(path, doubt): &(&Vec<u8>, &Doubt)| {
+            matches!(doubt, Doubt::Synced) && parent(path) == folder
+        };
+        if let Some(path) = self.files.doubts.iter().find(is_lost).map(|(path, _)| path.clone()) {
+            self.verify_known(&path);
         }
     }
 

@@ -1,25 +1,18 @@
-//! Gives packaged daemons the accounts and the directories that their packages have created on the real machine.
+//! Gives packaged daemons the accounts that their packages have created on the real machine.
 //!
 //! A machine has only one ordinary user, so each service account is another name for that user. A daemon that switches
 //! to its account, or gives it a file, then needs no privileges. It also sees the same ids on every computer.
 
-use super::paths::{as_path, below};
 use crate::linux::credentials::USER;
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::fs;
 use std::ops::Range;
-use std::os::unix::fs::MetadataExt;
 
 /// The ids of service accounts and their groups; see `SYS_UID_MAX` in login.defs(5).
 const SERVICE_IDS: Range<u32> = 1..1000;
 /// The names that the kernel defines itself.
 const OWN_NAMES: [&str; 4] = ["root", "schism", "nobody", "nogroup"];
-
-const LOG_FOLDER: &[u8] = b"/var/log";
-const STATE_FOLDERS: [&[u8]; 3] = [b"/var/cache", b"/var/lib", b"/var/spool"];
-/// The number of levels below a state folder at which packages create directories, as in `/var/cache/lighttpd/uploads`.
-const STATE_DEPTH: usize = 2;
 
 /// The contents of `/etc/passwd` and `/etc/group`, without the last line break. Each real file is read at most once.
 #[derive(Default)]
@@ -85,37 +78,6 @@ fn list_groups(real: &str) -> String {
     lines.join("\n")
 }
 
-/// The kinds of real directories in which a daemon creates files.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum ServiceFolder {
-    /// A directory in `/var/log`. It starts empty, since the real logs change all the time.
-    Logs,
-    /// A directory for caches, queues or other data, if it belongs to a service account. Its real files stay readable.
-    State,
-}
-
-/// The prefixes of a canonical path that could be directories of a service, the shortest first.
-pub(super) fn possible_folders(path: &[u8]) -> Vec<(&[u8], ServiceFolder)> {
-    let (rest, kind, depth) = if let Some(rest) = below(path, LOG_FOLDER) {
-        (rest, ServiceFolder::Logs, 1)
-    } else if let Some(rest) = STATE_FOLDERS.iter().find_map(|folder| below(path, folder)) {
-        (rest, ServiceFolder::State, STATE_DEPTH)
-    } else {
-        return Vec::new();
-    };
-    let ends = path.len() - rest.len() + 1..=path.len();
-    let ends = ends.filter(|end| path.get(*end).is_none_or(|byte| *byte == b'/'));
-    ends.take(depth).map(|end| (&path[..end], kind)).collect()
-}
-
-/// Whether a real file belongs to a service account. The account that runs Schism does not count: a CI agent keeps its
-/// checkouts in such a directory.
-pub(super) fn belongs_to_service(path: &[u8]) -> bool {
-    fs::symlink_metadata(as_path(path)).is_ok_and(|data| {
-        SERVICE_IDS.contains(&data.uid()) && data.uid() != rustix::process::geteuid().as_raw()
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -138,19 +100,5 @@ mod tests {
         let accounts = Accounts::default();
         assert_eq!(accounts.users(false).lines().count(), 3);
         assert_eq!(accounts.groups(false), "root:x:0:\nschism:x:1000:\nnogroup:x:65534:");
-    }
-
-    #[test]
-    fn only_the_first_levels_below_var_can_belong_to_a_service() {
-        let folders = |path: &str| -> Vec<String> {
-            let found = possible_folders(path.as_bytes()).into_iter();
-            found.map(|(folder, _)| as_path(folder).display().to_string()).collect()
-        };
-        assert_eq!(folders("/var/log/squid/old/cache.log"), ["/var/log/squid"]);
-        assert_eq!(folders("/var/cache/a/b/c"), ["/var/cache/a", "/var/cache/a/b"]);
-        assert_eq!(folders("/var/lib/nsd"), ["/var/lib/nsd"]);
-        for path in ["/var/log", "/var/lib", "/var/library/a", "/var/www/html", "/"] {
-            assert_eq!(folders(path), [""; 0], "{path}");
-        }
     }
 }

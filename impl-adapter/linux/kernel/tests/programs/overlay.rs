@@ -1,0 +1,101 @@
+//! Tests the overlay in which a machine changes the files of the real one.
+
+use super::{Run, finish};
+use schism_linux_kernel::{Boot, Clocks, Command, FOLDER, Input, Machine, Output, Survivors};
+use std::fs;
+use std::path::Path;
+use tempfile::TempDir;
+
+/// A real directory with `file`, `link`, `empty/` and `full/inner`.
+fn project() -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    for name in ["empty", "full"] {
+        fs::create_dir(folder.path().join(name)).unwrap();
+    }
+    for name in ["file", "full/inner"] {
+        fs::write(folder.path().join(name), "old\n").unwrap();
+    }
+    std::os::unix::fs::symlink("file", folder.path().join("link")).unwrap();
+    folder
+}
+
+fn start(folder: &Path, script: &str, survivors: Survivors) -> Machine {
+    let environment = vec![("PATH".to_owned(), "/usr/bin:/bin".to_owned())];
+    let boot = Boot { node: 1, has_overlay: true, environment, survivors, ..Boot::default() };
+    let script = format!("cd '{}'; {script}", folder.display());
+    let arguments = ["sh", "-c", &script].map(Into::into).into();
+    Machine::start_command(&boot, &Command { arguments, directory: FOLDER.into() }).unwrap()
+}
+
+fn run(folder: &Path, script: &str, survivors: Survivors) -> Run {
+    finish(start(folder, script, survivors))
+}
+
+fn run_in_linux(folder: &Path, script: &str) -> Vec<String> {
+    let mut shell = std::process::Command::new("sh");
+    let output = shell.args(["-c", script]).current_dir(folder).output().unwrap();
+    String::from_utf8(output.stdout).unwrap().lines().map(str::to_owned).collect()
+}
+
+/// Prints the name, the kind and the content of each file.
+const DESCRIBE: &str = "find . -printf '%p %y\\n' | LC_ALL=C sort; grep -r . | LC_ALL=C sort";
+
+#[test]
+fn changes_have_the_results_of_linux_and_leave_the_real_files_alone() {
+    let real = project();
+    let before = run_in_linux(real.path(), DESCRIBE);
+    for change in [
+        "echo new > file; echo more >> full/inner; echo new > empty/other",
+        "exec 3< file; echo new >> /dev/fd/3",
+        "echo new > own; mv own file; mv link full/moved; ln file second",
+        "rm file link; rmdir empty; rmdir full || echo refused; rm full || echo refused",
+        "rm -r full; mkdir full; mkdir empty || echo refused; ln -s file empty/link",
+        "mv full moved; mv empty full",
+        "chmod 600 file; chmod 700 full; touch -d @5 file; stat -c %a file full; stat -c %Y file",
+        "test -w full && test -w file && truncate -s 1 file",
+    ] {
+        let script = format!("exec 2> /dev/null; {change}; {DESCRIBE}");
+        let simulated = run(real.path(), &script, Survivors::default());
+        assert_eq!(simulated.unsupported, [""; 0], "{change}");
+        assert_eq!(simulated.lines, run_in_linux(project().path(), &script), "{change}");
+    }
+    assert_eq!(run_in_linux(real.path(), DESCRIBE), before);
+}
+
+#[test]
+fn the_operating_system_stays_read_only() {
+    let script = "exec 2> /dev/null; for it in /etc /usr/bin /srv /var/log; do
+        touch $it/schism-test && echo $it; done";
+    assert_eq!(run(Path::new("/"), script, Survivors::default()).lines, ["/srv", "/var/log"]);
+    assert!(!Path::new("/srv/schism-test").exists());
+}
+
+#[test]
+fn a_crash_keeps_all_changes_and_a_reboot_those_of_the_preparation() {
+    const SECOND: u64 = 1_000_000_000;
+    let real = project();
+    let script = "echo early > early; sleep 2; rm file; echo late > late; echo late > synced
+        sync synced; sleep 9";
+    let mut machine = start(real.path(), script, Survivors::default());
+    for now in 0..5 {
+        machine.step(Clocks { now: now * SECOND, jumped: 0 }, &[]);
+    }
+    let end = machine.step(Clocks::default(), &[Input::End { written_before: u64::MAX }]);
+    let survivors = end.outputs.into_iter().find_map(|output| match output {
+        Output::Survivors(survivors) => Some(*survivors),
+        _ => None,
+    });
+    let mut survivors = survivors.unwrap();
+    let read = "cat early late file 2> /dev/null";
+    assert_eq!(run(real.path(), read, survivors.clone()).lines, ["early", "late"]);
+    survivors.reboot(Some((schism_linux_kernel::START_DATE + 1) * SECOND));
+    let rebooted = run(real.path(), read, survivors.clone());
+    assert_eq!(
+        (&rebooted.lines[1..], rebooted.unsupported.len()),
+        (&["early", "old"].map(String::from)[..], 0)
+    );
+    for look in ["cat synced", "ls"] {
+        let unsupported = run(real.path(), look, survivors.clone()).unsupported;
+        assert!(unsupported[0].contains("which held synced data"), "{look}: {unsupported:?}");
+    }
+}
