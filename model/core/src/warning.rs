@@ -256,7 +256,7 @@ pub struct Survey {
     pub slowed_computation: Option<String>,
     /// The ids of the machine's ends of TCP connections. No two incarnations of a node share an id.
     pub connections: Vec<u64>,
-    /// The threads that only another node can wake.
+    /// The threads that wait for another node.
     pub peer_waits: Vec<PeerWait>,
 }
 
@@ -269,6 +269,8 @@ pub struct PeerWait {
     pub port: u16,
     /// The id of the server's end; see [`Survey::connections`].
     pub connection: u64,
+    /// Whether no other thread seems to use the connection, and could end the wait.
+    pub is_only_user: bool,
     /// The id of the thread, and where it waits.
     pub thread: String,
 }

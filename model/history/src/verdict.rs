@@ -267,6 +267,18 @@ impl<'a> Name<'a> {
         [AVAILABLE, CONVERGES].contains(&self.property)
     }
 
+    /// Earlier releases named an unhandled rejection in Node.js after a line of the runtime, followed by the same frame.
+    fn is_rejection_named_by(self, saved: Name<'_>) -> bool {
+        let Some((own, old)) = self.cause.zip(saved.cause) else { return false };
+        let [own_frame, old_frame] =
+            [own, old].map(|it| it.split_once(" | ").unwrap_or_default().1);
+        // A long cause is cut off.
+        old.starts_with("triggerUncaughtException(")
+            && (self.wide_clause, self.detail, self.scope)
+                == (saved.wide_clause, saved.detail, saved.scope)
+            && (own_frame.starts_with(old_frame) || old_frame.starts_with(own_frame))
+    }
+
     /// See [`Failure::matches_saved`]. Neither name has a scope.
     fn matches_unscoped(self, saved: Name<'_>) -> bool {
         // Earlier releases noticed these only by the exit that followed.
@@ -382,7 +394,8 @@ impl Failure {
         };
         self.property == saved.property
             && (is_same_name(&self.clause, &saved.clause)
-                || (self.property == JUDGE && extends_clause()))
+                || (self.property == JUDGE && extends_clause())
+                || self.name().is_rejection_named_by(saved.name()))
     }
 
     /// Like [`Failure::is_named_by`], if other strings may have been secret when the file was saved.

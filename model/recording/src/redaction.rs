@@ -67,7 +67,7 @@ fn hide_in_remarks(remarks: &mut Remarks, secrets: &Secrets) {
     let Remarks {
         errors, error_messages, unreadable_answers, doubts, violation, unconverged, notes, warnings, slowed_computation, logs,
         unsettled, programs, exchanges, traffic, own_checks, account, last_activity, missed_claim, availability_notes,
-        check_error, end_messages,
+        check_error, end_messages, waiting_threads,
         // Properties compare these.
         fact_lines: _, groups: _, scrapes: _,
         // These have only numbers, names of threads and Schism's own words.
@@ -94,6 +94,7 @@ fn hide_in_remarks(remarks: &mut Remarks, secrets: &Secrets) {
     sentences
         .extend(doubts.iter_mut().chain(slowed_computation).chain(unsettled).chain(check_error));
     sentences.extend(notes.iter_mut().map(|(_, text)| text));
+    sentences.extend(waiting_threads.iter_mut().map(|(_, text)| text));
     sentences.extend(availability_notes.iter_mut().map(|(_, text)| text));
     quotes.extend(logs.iter_mut().map(|(_, text)| text));
     quotes.extend(programs.iter_mut().flat_map(|it| &mut it.settings).map(|(_, text)| text));

@@ -86,6 +86,9 @@ pub struct Remarks {
     /// The errors that have secrets, by the index of their operation. Their masks have digests, for the name of a failure.
     #[doc(hidden)]
     pub error_messages: std::collections::BTreeMap<usize, String>,
+    /// For each group of threads that wait at the end of a run, their node and a sentence.
+    #[doc(hidden)]
+    pub waiting_threads: Vec<(NodeId, String)>,
     /// If all events are recorded, each node on the simulated kernel has an entry.
     #[doc(hidden)]
     pub output_times: std::collections::BTreeMap<NodeId, super::output_times::OutputTimes>,
@@ -305,8 +308,8 @@ pub const NOT_SENT: &str = "not sent";
 /// The label of the notes that name the changes which a power loss took.
 pub const UNSYNCED_LABEL: &str = "unsynced";
 
-/// The label of the notes that say where threads wait.
-pub const WAITING_LABEL: &str = "waiting";
+/// The label of the notes on threads that wait on a half-open connection at the end of a run.
+pub const HALF_OPEN_LABEL: &str = "half-open";
 
 /// A request in the protocol of a server, with its answer. An operation can have several.
 #[derive(Clone, PartialEq, Eq, Debug)]

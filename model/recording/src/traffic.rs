@@ -66,6 +66,19 @@ pub struct Call {
     pub is_server_error: bool,
     /// Whether the response is an error of a database, whoever is to blame.
     pub is_rejected: bool,
+    /// Whether it is known to need no response.
+    pub is_one_way: bool,
+    /// The first end of its connection.
+    pub closing: Option<Closing>,
+}
+
+/// A FIN or a reset.
+#[derive(Clone, Copy, Debug)]
+pub struct Closing {
+    /// The node that has sent it.
+    pub by: NodeId,
+    pub at: Moment,
+    pub is_reset: bool,
 }
 
 impl Call {
@@ -84,6 +97,8 @@ impl Call {
             response,
             is_server_error,
             is_rejected,
+            is_one_way: false,
+            closing: None,
         }
     }
 
@@ -115,6 +130,11 @@ impl Call {
         self.is_server_error || self.is_rejected
     }
 
+    /// Whether the server has sent all of a response, and none of it stayed behind after its start had arrived.
+    pub fn has_whole_response(&self) -> bool {
+        self.response.as_ref().is_some_and(|leg| !leg.is_partial())
+    }
+
     pub fn has_lost_response(&self) -> bool {
         self.response.as_ref().is_some_and(Leg::is_lost)
     }
@@ -126,11 +146,11 @@ impl Call {
     }
 
     pub fn is_troubled(&self) -> bool {
-        self.has_failed() || (self.expects_response() && self.response.is_none())
+        self.has_failed() || (self.expects_response() && !self.has_whole_response())
     }
 
     pub fn has_succeeded_by(&self, at: Moment) -> bool {
-        let whole = self.response.as_ref().filter(|leg| leg.missing_parts == 0);
+        let whole = self.response.as_ref().filter(|leg| !leg.is_partial());
         !self.is_server_error && whole.and_then(|leg| leg.arrived).is_some_and(|it| it <= at)
     }
 
@@ -152,11 +172,18 @@ pub struct Leg {
     pub arrived: Option<Moment>,
     /// Number of its parts that never did.
     pub missing_parts: u32,
+    /// Whether its sender has announced more bytes than it has sent.
+    pub is_unfinished: bool,
     /// Whether a packet of it was lost, or found its socket closed. A retransmission may still have arrived.
     pub is_dropped: bool,
 }
 
 impl Leg {
+    /// Whether only its start has arrived.
+    pub const fn is_partial(&self) -> bool {
+        self.arrived.is_some() && (self.missing_parts > 0 || self.is_unfinished)
+    }
+
     pub const fn is_lost(&self) -> bool {
         self.is_dropped && self.arrived.is_none()
     }

@@ -24,6 +24,7 @@ pub(crate) mod select_events;
 pub(crate) mod sequence;
 mod split_writes;
 pub(crate) mod stalled_threads;
+mod stuck_log;
 mod suggested_command;
 mod summary;
 pub mod symptoms;

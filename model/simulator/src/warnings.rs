@@ -13,7 +13,7 @@ use schism_history::id::NodeId;
 use schism_history::spec::Spec;
 use schism_properties::growth::compare_idle_periods;
 use schism_recording::idle_periods::{IDLE_MIN, Outage, REPETITIONS_MIN};
-use schism_recording::trace::{End, Remarks, WAITING_LABEL};
+use schism_recording::trace::{End, HALF_OPEN_LABEL, Remarks};
 use std::collections::BTreeMap;
 
 /// Whether a cluster may have other members, other programs or other load for the rest of the run.
@@ -73,9 +73,7 @@ impl<N: Node> Simulator<'_, N> {
         if survey.is_busy && self.end.is_some() {
             remarks.suspected_warnings.insert(BusyLoop);
         }
-        remarks
-            .notes
-            .extend(survey.waits.iter().map(|wait| (WAITING_LABEL, format!("{id}: {wait}"))));
+        remarks.waiting_threads.extend(survey.waits.drain(..).map(|wait| (id, wait)));
         remarks.slowed_computation =
             remarks.slowed_computation.take().or(survey.slowed_computation.take());
         Some(survey)
@@ -88,19 +86,22 @@ impl<N: Node> Simulator<'_, N> {
         let is_late = waited.is_some_and(|time| time >= IDLE_TIME);
         let mut is_checked = !surveys.is_empty();
         for (id, survey) in surveys {
-            let mut groups: BTreeMap<(NodeId, u16), Vec<&PeerWait>> = BTreeMap::new();
+            let mut groups: BTreeMap<(NodeId, u16, bool), Vec<&PeerWait>> = BTreeMap::new();
             for wait in &survey.peer_waits {
                 let is_forgotten = match surveys.get(&wait.peer) {
                     Some(peer) => !peer.connections.contains(&wait.connection),
                     None => self.processes.get(wait.peer.index()).is_some_and(Process::is_down),
                 };
                 if is_forgotten {
-                    groups.entry((wait.peer, wait.port)).or_default().push(wait);
+                    groups.entry((wait.peer, wait.port, wait.is_only_user)).or_default().push(wait);
                 }
             }
-            for ((peer, port), waits) in groups {
-                let named = self.schedule.claim.named_nodes.get(peer.index());
-                let server = named.map_or_else(|| peer.to_string(), |it| it.name.clone());
+            let name = |node: NodeId| {
+                self.schedule.claim.name_of(node).map_or_else(|| node.to_string(), str::to_owned)
+            };
+            let groups = groups.into_iter().map(|(key, waits)| (name(key.0), key.1, key.2, waits));
+            let (client, groups) = (name(*id), Vec::from_iter(groups));
+            for (server, port, is_only_user, waits) in groups {
                 let connections = match waits.len() {
                     1 => "a connection".to_owned(),
                     count => format!("{count} connections"),
@@ -108,15 +109,15 @@ impl<N: Node> Simulator<'_, N> {
                 let text = format!(
                     "still waits for data on {connections} that {server} no longer has, without a read timeout or keepalive"
                 );
-                if is_late {
+                if is_late && is_only_user {
                     let warning =
                         Warning::new(WarningKind::HalfOpen, *id, format!("port {port}"), text);
                     let details = vec![waits[0].thread.clone()];
                     self.process(*id).io.host.warnings.push(warning.with_details(details));
                     self.take_warnings(*id);
                 } else {
-                    is_checked = false;
-                    self.trace.remarks.notes.push((WAITING_LABEL, format!("{id}: {text}")));
+                    is_checked &= !is_only_user;
+                    self.trace.remarks.notes.push((HALF_OPEN_LABEL, format!("{client} {text}")));
                 }
             }
         }

@@ -49,6 +49,8 @@ pub struct PeerWait {
     pub peer: std::net::SocketAddr,
     /// The tag of the server's end.
     pub connection: u64,
+    /// Whether no other thread seems to use the connection. If one may, `stack` is empty.
+    pub is_only_user: bool,
 }
 
 /// The things that programs can leak.

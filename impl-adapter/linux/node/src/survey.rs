@@ -104,6 +104,7 @@ fn describe_peer_wait(wait: &kernel::PeerWait) -> Option<PeerWait> {
         peer: NodeId(node_at(wait.peer.ip())?.into()),
         port: wait.peer.port(),
         connection: wait.connection,
+        is_only_user: wait.is_only_user,
         thread: format!("thread {} waits in {}", wait.thread, place(&wait.stack)),
     })
 }

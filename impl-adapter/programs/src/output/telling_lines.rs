@@ -212,6 +212,8 @@ fn classify(before: &str, line: &str) -> LineKind {
     }
     if !text.contains(char::is_alphanumeric)
         || is_register
+        // Node.js quotes the line of its own source that has thrown.
+        || (before.starts_with("node:") && line.starts_with(' '))
         || (line.starts_with(' ') && (is_python_frame(before) || text.contains(".go:")))
         || ["goroutine ", "created by ", "... ", "Traceback (", "stack backtrace:"]
             .iter()
@@ -318,6 +320,11 @@ mod tests {
                 "thread 'main' panicked at a.rs:1:2:\nno vote\nnote: run with",
                 false,
                 Some("thread 'main' panicked at a.rs:1:2: no vote"),
+            ),
+            (
+                "node:internal/process/promises:391\n    triggerUncaughtException(err, true);\n    ^\n\nError: no bank\n    at pay (a.js:1:2)",
+                false,
+                Some("Error: no bank | at pay "),
             ),
             ("cannot open the key\nshutting down", false, Some("cannot open the key")),
             ("serving\nthe marker is gone", false, Some("the marker is gone")),

@@ -275,7 +275,12 @@ impl Traffic {
             (SegmentKind::SynAck, Some(job)) => {
                 self.counts.tests.entry(job).or_default().has_connected = true;
             }
-            (SegmentKind::Fin, _) => connection.has_finished[side as usize] = true,
+            (SegmentKind::Fin, _) => {
+                connection.has_finished[side as usize] = true;
+                if let Some(delivery) = &mut connection.delivery {
+                    delivery.close(side, passage.at, false, &mut self.calls);
+                }
+            }
             (SegmentKind::Reset, _) if !connection.is_reset[side as usize] => {
                 connection.is_reset[side as usize] = true;
                 connection
@@ -300,6 +305,8 @@ impl Traffic {
                 let label = connection.conversation.label(packet.size(), &messages);
                 let end = connection.decoded[side as usize];
                 delivery.send((side, end, passage.at), label, messages, &mut self.calls);
+                let is_unfinished = connection.conversation.is_within_body(side);
+                delivery.set_unfinished(side, is_unfinished, &mut self.calls);
             }
         }
         connection.end_passage(side, header, packet.size(), passage, &mut self.calls);

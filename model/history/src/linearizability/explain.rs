@@ -233,8 +233,11 @@ impl<S: Spec> ExplanationWriter<'_, S> {
         let wrong = self.wrong();
         let lost = self.expected_write().map_or_else(String::new, |write| {
             let (write_text, time) = (client_and_op(write), write.completed.time);
-            let loss =
-                if is_delete(write) { ", but a deleted value is back" } else { " and is gone" };
+            let loss = if is_delete(write) {
+                ", but a deleted value is back"
+            } else {
+                ", but is not read back"
+            };
             format!("{write_text} was acknowledged{} at {time}{loss}: ", at_node(write))
         });
         let found = if wrong.is_probe() {

@@ -113,7 +113,7 @@ fn a_write_that_no_probe_finds_is_lost() {
         text,
         "lost acknowledged write",
         "lost acknowledged write: put k1 81",
-        "c0's put k1 81 was acknowledged at n2 at 3.230 s and is gone: after all faults had \
+        "c0's put k1 81 was acknowledged at n2 at 3.230 s, but is not read back: after all faults had \
          ended, probe read nothing at n3 (get k1); nothing else was written there in \
          between, so it must be 81.",
         &[0, 2],
@@ -139,7 +139,7 @@ fn a_write_that_no_later_read_finds_is_lost() {
         text,
         "lost acknowledged write",
         "lost acknowledged write: put k1 81",
-        "c0's put k1 81 was acknowledged at n2 at 3.230 s and is gone: c1 read nothing at n1 (get k1) \
+        "c0's put k1 81 was acknowledged at n2 at 3.230 s, but is not read back: c1 read nothing at n1 (get k1) \
          at 4.010 s, and the last read of all, at 9.110 s, after all faults had ended, did not \
          see it \
          either; nothing else was written there in between, so it must be 81.",

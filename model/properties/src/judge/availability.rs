@@ -113,7 +113,7 @@ impl Available {
             ),
             rule: format!(
                 "a write asked of a leader that has been undisturbed for {} ms ends within {} ms \
-                 (Raft thesis 2.1: available while a majority is up and can communicate)",
+                 (a leader that can reach a quorum makes progress)",
                 self.grace.as_millis(),
                 self.bound.as_millis(),
             ),

@@ -16,8 +16,8 @@ pub struct Converges;
 
 const PROPERTY: &str = "converges";
 
-const RULE: &str = "a cluster is available as long as a majority is up and can communicate (Raft \
-                    thesis 2.1), once the network is stable (Dwork, Lynch and Stockmeyer 1988)";
+const RULE: &str = "a system makes progress once all its nodes are up and the network is stable (Dwork, \
+                    Lynch and Stockmeyer 1988)";
 
 pub const DIFFERENT_DATA: &str = "the nodes hold different data";
 pub const SAME_DATA_RULE: &str = "without new writes, all replicas finally hold the same data (eventual consistency, Vogels 2009)";

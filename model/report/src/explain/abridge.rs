@@ -63,6 +63,7 @@ const FAILURE_CUTS: &[Cut] = &[
     Remove(ReportTopic::MetExpectations),
     Repeats(ReportTopic::Waiting, 2),
     Repeats(ReportTopic::Unsynced, 3),
+    Repeats(ReportTopic::Warning, 2),
     Remove(ReportTopic::AlsoBroken),
     Remove(ReportTopic::Explore),
     Examples(ReportTopic::Recorded, 3),
@@ -93,6 +94,7 @@ const FAILURE_CUTS: &[Cut] = &[
     Rows(ReportTopic::Compared, 1),
     Repeats(ReportTopic::Message, 1),
     Remove(ReportTopic::Waiting),
+    Repeats(ReportTopic::Warning, 1),
     Remove(ReportTopic::DiskRule),
     Repeats(ReportTopic::Unsynced, 1),
     Remove(ReportTopic::Restarts),
@@ -101,6 +103,7 @@ const FAILURE_CUTS: &[Cut] = &[
     Remove(ReportTopic::Compared),
     Remove(ReportTopic::DecisiveMoment),
     Remove(ReportTopic::Details),
+    Remove(ReportTopic::Warning),
 ];
 
 const PASS_DETAILS: [ReportTopic; 2] = [ReportTopic::AddNext, ReportTopic::OwnFacts];

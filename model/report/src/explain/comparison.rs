@@ -97,7 +97,7 @@ impl Comparison {
         count: usize,
     ) -> Vec<(Time, String, Priority)> {
         let printer = EventPrinter::new(&context.counterexample.schedule, context.trace);
-        let involved = context.involved_nodes();
+        let involved = context.failing_nodes();
         let is_last_output = context.last_output_filter();
         let mut seen = BTreeSet::new();
         let mut lists: [Vec<_>; 2] = Default::default();
@@ -127,7 +127,22 @@ impl Comparison {
             lines.into_iter().chain(files).map(|((.., index), text)| (index, text)).collect();
         chosen.sort();
         let events = chosen.into_iter().map(|(index, text)| (&context.trace.events[index], text));
-        events.map(|(record, text)| (record.at.time, text, priority_of(record))).collect()
+        let events = Vec::from_iter(events);
+        let is_own = |record: &EventRecord| {
+            record.node.is_some_and(|node| !context.is_dependency(node, &involved))
+        };
+        let has_own_line =
+            events.iter().any(|(it, _)| is_own(it) && priority_of(it) == Priority::Decisive);
+        // The failing service says more than the usual lines of its dependencies.
+        let priority = |record: &EventRecord| match &record.kind {
+            EventKind::Log { level, text, .. }
+                if has_own_line && !is_own(record) && !is_warning(level, text) =>
+            {
+                Priority::Routine
+            }
+            _ => priority_of(record),
+        };
+        events.into_iter().map(|(record, text)| (record.at.time, text, priority(record))).collect()
     }
 }
 

@@ -13,6 +13,7 @@ use schism_history::id::{NodeId, RequestId};
 use schism_history::spec::Spec;
 use schism_history::time::Time;
 use schism_history::verdict::{Failure, Violation};
+use schism_properties::judge::convergence::DIFFERENT_DATA;
 use schism_properties::judge::replication::{Log, first_refusal};
 use schism_recording::observation::observe;
 use schism_recording::trace::{End, EventKind, EventRecord, TEST_PROPERTY, Trace};
@@ -34,6 +35,12 @@ pub fn is_seen_by_clients(violation: &Violation) -> bool {
     let is_of_requests = !violation.operations.is_empty() && !is_about_facts(&violation.failure);
     is_of_requests
         || ["converges", "keeps writes", TEST_PROPERTY].contains(&&*violation.failure.property)
+}
+
+/// Whether a thread that waits forever could cause a failure.
+pub fn may_be_hang(failure: &Failure) -> bool {
+    (failure.is_about_progress() && failure.wide_clause() != DIFFERENT_DATA)
+        || failure.property == TEST_PROPERTY
 }
 
 /// A counterexample with the trace of its run.
@@ -360,6 +367,37 @@ impl<'a, N: Node> FailureContext<'a, N> {
         let operations = self.counterexample.violation.operations.iter();
         nodes.extend(operations.filter_map(|of| self.trace.history.operations.get(*of)?.node));
         nodes
+    }
+
+    /// The nodes at which the failure shows. For a lack of progress or a failed test, these are the nodes that got the
+    /// last request of a client or of a test, with the others of their roles.
+    pub(crate) fn failing_nodes(&self) -> BTreeSet<NodeId> {
+        let (violation, named) =
+            (&self.counterexample.violation, &self.counterexample.schedule.claim.named_nodes);
+        let calls = self.trace.remarks.traffic.calls.iter();
+        let of_test =
+            calls.filter(|call| call.test.is_some() && call.request.sent.time <= violation.at);
+        // A message of a server has the tests as its receiver, and their machine follows the nodes.
+        let of_test = of_test.map(|call| call.client.min(call.server)).next_back();
+        let operations = self.trace.history.operations.iter();
+        let of_client = operations.rev().find(|it| it.invoked.time <= violation.at);
+        let of_client = of_client.filter(|_| violation.failure.property != TEST_PROPERTY);
+        let last = of_client.and_then(|it| it.node).or(of_test);
+        let role_of = |node: NodeId| named.get(node.index()).map(|it| &it.role);
+        let mut nodes = self.involved_nodes();
+        if let Some(role) = last.filter(|_| may_be_hang(&violation.failure)).and_then(role_of) {
+            // A missed claim names all healthy nodes.
+            nodes.retain(|_| self.trace.remarks.missed_claim.is_none());
+            nodes.extend(self.nodes().into_iter().filter(|node| role_of(*node) == Some(role)));
+        }
+        nodes
+    }
+
+    /// Whether a node belongs to another role than the `failing` ones.
+    pub(crate) fn is_dependency(&self, node: NodeId, failing: &BTreeSet<NodeId>) -> bool {
+        let named = &self.counterexample.schedule.claim.named_nodes;
+        let role_of = |node: NodeId| named.get(node.index()).map(|it| &it.role);
+        !failing.is_empty() && failing.iter().all(|other| role_of(*other) != role_of(node))
     }
 
     /// The nodes that steps are addressed to.

@@ -14,7 +14,7 @@ use super::layout::{
     WIDTH, fold, fold_at, label_lines, labelled, limit_lines, truncate, wrap_whole,
 };
 use super::log_line::is_own_warning;
-use super::sequence::Sequence;
+use super::sequence::{Sequence, describe_inner_requests};
 use super::symptoms::Symptoms;
 use super::topic::ReportTopic;
 use super::{program_sections, timeline};
@@ -60,6 +60,8 @@ const COLUMNS_MAX: usize = 240;
 const TABLE_MAX: usize = 20;
 /// The same for programs, whose lines are not cut. It is more than the quoted output of a node can have.
 const QUOTE_MAX: usize = 50;
+/// Maximum number of lines for each kind of fact about a stuck cluster.
+const STUCK_LINES_MAX: usize = 3;
 /// The timeline may always take this number of lines, however long the rest is.
 const PICTURE_MIN: usize = 8;
 /// For a test that fails without any fault.
@@ -165,7 +167,9 @@ fn add_causes<N: Node>(
     {
         report.add_labelled(ReportTopic::Other("hint"), PATH_HINT, usize::MAX);
     }
+    program_sections::add_process_warnings(report, context);
     report.add_labelled(ReportTopic::Rule, &counterexample.violation.rule, 4);
+    program_sections::add_waiting_threads(report, context);
     report.add_labelled(ReportTopic::Facts, &context.fact_advice().unwrap_or_default(), usize::MAX);
     report.add_labelled(
         ReportTopic::Other("harm"),
@@ -219,11 +223,19 @@ fn opening<N: Node>(context: &FailureContext<'_, N>) -> Report {
     let rows = lines.into_iter().map(|line| Row::new(Priority::Routine, vec![line]));
     report.add_entry(Entry::new(ReportTopic::Quote, Vec::new()).with_rows(rows));
     let observation = observe(context.trace, context.counterexample.schedule.nodes);
-    if let Some(symptoms) = Symptoms::of(violation, &observation)
-        && !symptoms.detail().is_empty()
+    if let Some(symptoms) = Symptoms::of(violation, &observation) {
+        let stuck = super::stuck_log::describe_stuck_log(context).into_iter();
+        let stuck = stuck.flat_map(|(label, text)| labelled(label, &text, STUCK_LINES_MAX));
+        let lines = Vec::from_iter(symptoms.report_lines().into_iter().chain(stuck));
+        if !lines.is_empty() {
+            report.add_blank_line();
+            report.add(ReportTopic::Text, lines);
+        }
+    }
+    if Sequence::of(context).is_none()
+        && let Some(text) = describe_inner_requests(context)
     {
-        report.add_blank_line();
-        report.add(ReportTopic::Text, symptoms.report_lines());
+        add_paragraph(&mut report, &text);
     }
     for cause in
         context.set_up_cause.iter().chain(&super::stalled_threads::describe_stalls(context))
@@ -319,6 +331,7 @@ pub(super) fn schedule_entry<Op: Display>(
     for (place, step) in schedule.steps.iter().enumerate() {
         let Some(line) = lines.get_mut(first + place) else { break };
         if let Some(record) = records.get(place) {
+            name_server(line, step, record, schedule);
             annotate(line, step, record);
         }
     }
@@ -337,6 +350,21 @@ pub(super) fn schedule_entry<Op: Display>(
     let footer = label_lines("", footer);
     Entry { footer, ..Entry::new(ReportTopic::Steps, header) }
         .with_rows(step_rows(&steps, &schedule.steps))
+}
+
+/// Lets the line of a request name the node that got it. That is another one if its target serves no clients.
+fn name_server<Op>(
+    line: &mut String,
+    step: &Step<Op>,
+    record: &StepRecord,
+    schedule: &Schedule<Op>,
+) {
+    if let (Action::Request { to: Target::Node(target), .. }, Some(server)) =
+        (&step.action, record.node)
+        && let [Some(old), Some(new)] = [*target, server].map(|node| schedule.claim.name_of(node))
+    {
+        *line = line.replacen(&format!("-> {old} "), &format!("-> {new} "), 1);
+    }
 }
 
 /// Whether the text of a step has the words `after effect N`, which a report must explain.

@@ -31,6 +31,11 @@ pub(super) fn is_warning(level: &str, line: &str) -> bool {
     words.any(|word| LEVELS.iter().any(|level| word.eq_ignore_ascii_case(level)))
 }
 
+/// Whether a line is from an access log, which only repeats the requests.
+pub(super) fn is_access_line(line: &str) -> bool {
+    line.contains(" HTTP/1.")
+}
+
 /// Whether a line is a warning of the simulated kernel about itself. It stays in the log, but is no evidence.
 pub(super) fn is_own_warning(level: &str, line: &str) -> bool {
     const STARTS: [&str; 2] = ["not simulated: ", "the reboot has removed temporary files"];

@@ -175,6 +175,7 @@ impl LostWrite {
                 Obstacle::Down if nodes.len() == 1 => "were sent while it was down",
                 Obstacle::Down => "were sent while they were down",
                 Obstacle::Lost => "were lost",
+                Obstacle::Undelivered => "never arrived",
                 Obstacle::Late => "had not arrived yet",
                 Obstacle::Forgotten if nodes.len() == 1 => "were forgotten when it went down",
                 Obstacle::Forgotten => "were forgotten when they went down",

@@ -7,15 +7,16 @@
 use super::failure_context::FailureContext;
 use super::layout::{printable, truncate, width};
 use super::log_line::{
-    is_own_note, is_own_warning, is_stall_note, is_warning, pattern, shorten_line,
+    is_access_line, is_own_note, is_own_warning, is_stall_note, is_warning, pattern, shorten_line,
 };
 use super::timeline::{RowKind, RowShape, TimelineRow};
 use schism_core::node::Node;
 use schism_core::schedule::Action;
-use schism_history::history::Moment;
+use schism_history::history::{Moment, Outcome};
 use schism_history::id::NodeId;
 use schism_history::time::Time;
 use schism_recording::trace::{EventKind, EventRecord, LossCause, MessageLabel};
+use schism_recording::traffic::{LONG_ID_MIN, words};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -40,6 +41,10 @@ pub(crate) struct Activity {
     count: usize,
     /// Whether it is one of the first warnings that follow a fault.
     pub is_reaction: bool,
+    /// Whether it is a message with a key or a value that the failure names.
+    pub has_named_value: bool,
+    /// Its position among the rows, from the most important one.
+    pub rank: usize,
 }
 
 /// The result of sending a message.
@@ -123,8 +128,8 @@ impl ProgramActivity {
             accused: accused.map(|it| (it.invoked.order, it.completed.order)).collect(),
         };
         let lists = [
-            run.rank_traffic(programs.label_message),
-            run.rank_output(&context.involved_nodes(), context.last_output_filter()),
+            run.rank_traffic(programs.label_message, &named_values(context)),
+            run.rank_output(&context.failing_nodes(), context.last_output_filter()),
         ];
         // Traffic and output take turns, so that a flood of one leaves room for the other.
         let mut all: Vec<(usize, Candidate)> =
@@ -152,12 +157,31 @@ impl ProgramActivity {
     }
 
     /// At most this number of rows that are no routine, in the order of the run.
-    pub(crate) fn notable(&self, count: usize) -> Vec<(Time, &Activity)> {
+    pub(crate) fn notable(&self, count: usize) -> Vec<(Time, Activity)> {
         let notable = self.0.iter().take(count).filter(|candidate| !candidate.is_routine);
-        let mut chosen: Vec<&Candidate> = notable.collect();
-        chosen.sort_by_key(|candidate| candidate.index);
-        chosen.into_iter().map(|candidate| (candidate.at.time, &candidate.activity)).collect()
+        let mut chosen: Vec<(usize, &Candidate)> = notable.enumerate().collect();
+        chosen.sort_by_key(|(_, candidate)| candidate.index);
+        let ranked = |(rank, it): (usize, &Candidate)| {
+            (it.at.time, Activity { rank, ..it.activity.clone() })
+        };
+        chosen.into_iter().map(ranked).collect()
     }
+}
+
+/// The words of the accused operations and their answers that could identify data in a message: names such as `k1`,
+/// and long numbers.
+fn named_values<N: Node>(context: &FailureContext<'_, N>) -> BTreeSet<String> {
+    let accused = context.counterexample.violation.operations.iter();
+    let accused = accused.filter_map(|place| context.trace.history.operations.get(*place));
+    let texts = Vec::from_iter(accused.map(|it| match &it.outcome {
+        Outcome::Ok(answer) => format!("{} {answer}", it.op),
+        _ => it.op.to_string(),
+    }));
+    let is_value = |word: &&str| {
+        word.contains(char::is_numeric)
+            && (word.len() >= LONG_ID_MIN || word.contains(char::is_alphabetic))
+    };
+    texts.iter().flat_map(|text| words(text)).filter(is_value).map(str::to_owned).collect()
 }
 
 /// Marks the first warnings that follow a fault. A comparison misses them if its passing run has that fault, too.
@@ -290,9 +314,13 @@ impl RecordedRun<'_> {
             && !self.accused.iter().any(is_overtaken)
     }
 
-    /// Data that was sent during an operation of the failure comes first, and lost data before other data. A
-    /// message whose content cannot be read is no evidence.
-    fn rank_traffic(&self, label: fn(&str) -> MessageLabel) -> Vec<Candidate> {
+    /// Data that was sent during an operation of the failure comes first, then data with the `named` values,
+    /// and lost data before other data. A message whose content cannot be read is no evidence.
+    fn rank_traffic(
+        &self,
+        label: fn(&str) -> MessageLabel,
+        named: &BTreeSet<String>,
+    ) -> Vec<Candidate> {
         let mut messages = self.messages(label);
         messages.retain(|message| message.label.has_data);
         let mut patterns: BTreeMap<String, usize> = BTreeMap::new();
@@ -311,10 +339,16 @@ impl RecordedRun<'_> {
             let text = &message.label.text;
             (patterns[&pattern(text)], texts[text.as_str()])
         };
+        let matches = |message: &Message| {
+            named.iter().filter(|it| words(&message.label.text).any(|word| word == *it)).count()
+        };
         let mut seen: BTreeMap<_, usize> = BTreeMap::new();
         let mut ranked = Vec::new();
         for group in groups.into_values() {
-            let Some(shown) = group.iter().min_by_key(|message| rarity(message)) else { continue };
+            let Some(shown) = group.iter().min_by_key(|it| (Reverse(matches(it)), rarity(it)))
+            else {
+                continue;
+            };
             let (occurrences, _) = rarity(shown);
             let is_during = |(begin, end): &(u64, u64)| (*begin..*end).contains(&shown.at.order);
             let is_accused = self.accused.iter().any(is_during);
@@ -322,7 +356,8 @@ impl RecordedRun<'_> {
             let earlier = seen.entry((shown.from, shown.to, is_lost)).or_default();
             let is_new = *earlier == 0;
             let is_rare = occurrences < ROUTINE_MIN;
-            let rank = (!is_accused, !is_lost, *earlier, Reverse(shown.index));
+            let rank =
+                (!is_accused, Reverse(matches(shown)), !is_lost, *earlier, Reverse(shown.index));
             *earlier += 1;
             let activity = Activity {
                 node: shown.from,
@@ -330,6 +365,8 @@ impl RecordedRun<'_> {
                 text: printable(&shown.label.text),
                 count: group.len(),
                 is_reaction: false,
+                has_named_value: matches(shown) > 0,
+                rank: 0,
             };
             let is_routine = !(is_accused || is_new || is_rare);
             ranked
@@ -369,7 +406,15 @@ impl RecordedRun<'_> {
                 continue;
             }
             seen.insert(key, (interval, group.len()));
-            let activity = Activity { node, receiver: None, text, count: 1, is_reaction: false };
+            let activity = Activity {
+                node,
+                receiver: None,
+                text,
+                count: 1,
+                is_reaction: false,
+                has_named_value: false,
+                rank: 0,
+            };
             let is_routine = earlier.is_some() && !involved.contains(&node);
             let candidate = Candidate { index, at: record.at, activity, is_routine };
             group.push((is_warning(level, line), candidate));
@@ -377,9 +422,11 @@ impl RecordedRun<'_> {
         let mut ranked = Vec::new();
         for ((_, node), group) in groups {
             let length = group.len();
-            for (place, (is_warning, candidate)) in group.into_iter().enumerate() {
+            for (place, (is_warning, mut candidate)) in group.into_iter().enumerate() {
                 let depth = place.min(length - 1 - place) + usize::from(!involved.contains(&node));
-                ranked.push(((!is_warning, depth, Reverse(candidate.index)), candidate));
+                let is_access = is_access_line(&candidate.activity.text);
+                candidate.is_routine |= is_access && !is_warning;
+                ranked.push(((!is_warning, is_access, depth, Reverse(candidate.index)), candidate));
             }
         }
         ranked.sort_by_key(|(rank, _)| *rank);

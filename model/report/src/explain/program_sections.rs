@@ -4,14 +4,16 @@
 use super::describe::format_count;
 use super::entries::{Entry, Priority, Report, Row};
 use super::exchanges::{QuotedExchange, quoted_exchanges};
-use super::failure_context::FailureContext;
+use super::failure_context::{FailureContext, may_be_hang};
 use super::full_run::node_name;
-use super::layout::{fold, label_lines, labelled, printable, truncate};
+use super::layout::{fold, label_lines, labelled, printable, truncate, wrap};
 use super::program_activity::{Activity, ProgramActivity};
 use super::select_events::select_events;
 use super::sequence::Sequence;
 use super::topic::ReportTopic;
 use schism_core::node::Node;
+use schism_core::warning::{Warning, WarningKind};
+use schism_history::id::NodeId;
 use schism_history::time::Time;
 use schism_recording::trace::EventKind;
 
@@ -21,6 +23,8 @@ const EXCHANGES_MAX: usize = 16;
 const DIFFERENCES_MAX: usize = 6;
 /// Maximum number of rows with traffic and output. It is half of this if a comparison shows the output.
 const ACTIVITY_MAX: usize = 6;
+/// Number of these rows that an abridged report prefers.
+const ACTIVITY_KEPT: usize = 3;
 /// The width of a row before its text.
 const ROW_MARGIN: usize = 14;
 
@@ -52,12 +56,26 @@ pub(super) fn add_evidence<N: Node>(
             .add_entry(entry(ReportTopic::Compared, &comparison.describe(context)).with_rows(rows));
     }
     let rows = activity_rows(context, columns - ROW_MARGIN);
+    let name = |node| node_name(&context.counterexample.schedule, context.trace, node);
     if let Some(counts) = describe_record(context) {
         let text = if rows.is_empty() { counts } else { counts + ", among them:" };
         let rows = rows.into_iter().map(|(time, text, activity)| {
-            let priority =
-                if activity.is_reaction { Priority::Decisive } else { Priority::Routine };
-            row(time, &text, priority, activity.is_program_output())
+            let priority = match activity.rank {
+                _ if activity.is_reaction => Priority::Decisive,
+                0..ACTIVITY_KEPT => Priority::Relevant,
+                _ => Priority::Routine,
+            };
+            let mut row = row(time, &text, priority, activity.is_program_output());
+            // The field that differs can be anywhere in the message.
+            if activity.has_named_value && priority != Priority::Routine {
+                let whole = activity.describe(2 * (columns - ROW_MARGIN), name);
+                let mut lines = wrap(&whole, columns - ROW_MARGIN).into_iter();
+                row.lines = Vec::from_iter(
+                    lines.next().map(|it| format!("{:>12}  {it}", time.to_string())),
+                );
+                row.lines.extend(lines.map(|line| format!("{:ROW_MARGIN$}{line}", "")));
+            }
+            row
         });
         report.add_entry(entry(ReportTopic::Recorded, &text).with_rows(rows));
     }
@@ -106,10 +124,8 @@ fn activity_rows<N: Node>(
         true => (activity.only_traffic(), ACTIVITY_MAX / 2 + reactions),
         false => (activity, ACTIVITY_MAX),
     };
-    let rows = activity
-        .notable(count)
-        .into_iter()
-        .map(|(time, it)| (time, it.describe(width, name), it.clone()));
+    let rows =
+        activity.notable(count).into_iter().map(|(time, it)| (time, it.describe(width, name), it));
     rows.collect()
 }
 
@@ -123,6 +139,51 @@ fn describe_record<N: Node>(context: &FailureContext<'_, N>) -> Option<String> {
     let counts: Vec<String> =
         counts.map(|(count, noun)| format_count(count as u64, noun)).collect();
     (!counts.is_empty()).then(|| counts.join(" and "))
+}
+
+/// Adds the warnings about processes that preceded the failure, such as uncaught exceptions. Those of the failing
+/// service come first.
+pub(super) fn add_process_warnings<N: Node>(report: &mut Report, context: &FailureContext<'_, N>) {
+    use WarningKind::{BusyLoop, Deadlock, Exception, ForcedStop, HalfOpen, HiddenCrash};
+    let (violation, failing) = (&context.counterexample.violation, context.failing_nodes());
+    let is_hang = may_be_hang(&violation.failure);
+    let is_relevant = |warning: &&Warning| match warning.kind {
+        _ if violation.explanation.contains(&warning.text) => false,
+        Exception | HiddenCrash | ForcedStop => warning.at.is_some_and(|at| at <= violation.at),
+        // A survey finds these only at the end.
+        BusyLoop | Deadlock | HalfOpen => is_hang,
+        _ => false,
+    };
+    let mut warnings = Vec::from_iter(context.trace.remarks.warnings.iter().filter(is_relevant));
+    warnings.sort_by_key(|warning| !failing.contains(&warning.node));
+    for Warning { kind, node, text, .. } in warnings {
+        let name = node_name(&context.counterexample.schedule, context.trace, *node);
+        report.add_labelled(ReportTopic::Warning, &printable(&format!("{kind}: {name} {text}")), 3);
+    }
+}
+
+/// Adds the places where threads wait, if the system made no progress. A dependency is left out, unless it has left a
+/// request without a response.
+pub(super) fn add_waiting_threads<N: Node>(report: &mut Report, context: &FailureContext<'_, N>) {
+    let (failure, remarks) = (&context.counterexample.violation.failure, &context.trace.remarks);
+    if !failure.is_about_progress() || !may_be_hang(failure) {
+        return;
+    }
+    let failing = context.failing_nodes();
+    let owes_response = |node: NodeId| {
+        let last = remarks.traffic.calls.iter().rfind(|call| call.server == node);
+        last.is_some_and(|call| {
+            call.expects_response()
+                && call.response.is_none()
+                && call.request.arrived > remarks.life_changes.last().map(|change| change.at)
+        })
+    };
+    for (node, text) in &remarks.waiting_threads {
+        if !context.is_dependency(*node, &failing) || owes_response(*node) {
+            let name = node_name(&context.counterexample.schedule, context.trace, *node);
+            report.add_labelled(ReportTopic::Waiting, &format!("{name}: {text}"), usize::MAX);
+        }
+    }
 }
 
 /// The programs, their commands and the client, each with a label. A label that would repeat is empty.

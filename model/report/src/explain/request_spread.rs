@@ -8,6 +8,10 @@ use schism_core::node::Node;
 use schism_history::id::NodeId;
 use schism_recording::trace::{EventKind, Trace};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// A message that has not arrived after this time is not taken to be on its way.
+const TRANSIT_MAX: Duration = Duration::from_secs(1);
 
 /// Why a node cannot know of the request, although messages that may carry it were sent to the node.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -18,6 +22,8 @@ pub(crate) enum Obstacle {
     Down,
     /// They were lost.
     Lost,
+    /// Neither its arrival nor its loss is recorded. Its sender may have given it up.
+    Undelivered,
     /// At least one is still on its way.
     Late,
     /// At least one arrived, but the node then went down without having written anything.
@@ -84,9 +90,12 @@ impl RequestSpread {
                         _ if deliveries.contains(&(record.at.order, *to)) => Obstacle::Late,
                         Some("cut off") => Obstacle::CutOff,
                         None if down.contains(to) => Obstacle::Down,
+                        _ if lost.is_some() || may_be_lost(record.at.order, *to) => Obstacle::Lost,
                         // It was still on its way when the run ended.
-                        None if !may_be_lost(record.at.order, *to) => Obstacle::Late,
-                        _ => Obstacle::Lost,
+                        _ if trace.ended.time.since(record.at.time) <= TRANSIT_MAX => {
+                            Obstacle::Late
+                        }
+                        _ => Obstacle::Undelivered,
                     };
                     let known = spread.obstacles.entry(*to).or_insert(obstacle);
                     *known = obstacle.max(*known);

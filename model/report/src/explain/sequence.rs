@@ -1,17 +1,21 @@
 //! The sequence diagram of a failure of an application: the requests and responses that belong to it, between the
 //! faults and the log lines of their services. Its sentences state only what the record shows, and name no cause.
 
+mod operations;
 mod selection;
 #[cfg(test)]
 mod tests;
 mod text;
+mod unfinished;
+
+pub(super) use operations::describe_inner_requests;
 
 use super::describe::format_count;
 use super::entries::Priority;
 use super::failure_context::FailureContext;
 use super::full_run::node_name;
 use super::layout::{printable, truncate};
-use super::log_line::{is_own_warning, is_warning};
+use super::log_line::{is_access_line, is_own_warning, is_warning};
 use super::select_events::select_events;
 use super::timeline::{RowPriority, RowShape};
 use schism_core::fault::Fault;
@@ -25,11 +29,14 @@ use schism_recording::traffic::{CONNECT, Call, LONG_ID_MIN, Leg, words};
 use selection::Selection;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use unfinished::{Unfinished, find_unfinished};
 
 /// Maximum numbers of calls, of faults and restarts, and of log lines in a diagram.
 const CALLS_MAX: usize = 9;
 const EVENTS_MAX: usize = 6;
 const LOG_LINES_MAX: usize = 3;
+/// Maximum number of requests without a whole response. Later ones mostly follow from the first.
+const UNFINISHED_MAX: usize = 3;
 /// Maximum width of a message in a row, and in a sentence.
 const ROW_WIDTH: usize = 110;
 const QUOTE_WIDTH: usize = 70;
@@ -81,14 +88,16 @@ impl Sequence {
     pub(crate) fn of<N: Node>(context: &FailureContext<'_, N>) -> Option<Sequence> {
         let (traffic, violation) =
             (&context.trace.remarks.traffic, &context.counterexample.violation);
-        let calls = &traffic.calls
-            [..traffic.calls.partition_point(|it| it.request.sent.time <= violation.at)];
+        let calls = calls_until_failure(context);
         let output = violation.explanation.split_once('\n').map_or("", |(_, output)| output);
         let blames_test =
             [TEST_PROPERTY, ASSERTION_PROPERTY].contains(&&*violation.failure.property);
         let name = |node| node_name(&context.counterexample.schedule, context.trace, node);
         let mut faults = fault_rows(context, &name);
+        let mut unfinished = find_unfinished(calls, &context.trace.events, violation.at);
+        unfinished.truncate(UNFINISHED_MAX);
         let mut selection = Selection::new(calls, output, blames_test);
+        selection.add_unfinished(calls, unfinished.iter().map(|it| it.index));
         // A repetition that precedes all faults also occurs without them.
         let has_faults = context.counterexample.schedule.fault_count() > 0;
         if let Some(first) = faults.iter().map(|it| it.at).min().filter(|_| has_faults) {
@@ -102,7 +111,7 @@ impl Sequence {
         if selection.calls.is_empty() || (has_client && selection.repeats.is_empty()) {
             return None;
         }
-        let builder = Builder { calls, selection, name: &name, until: violation.at };
+        let builder = Builder { calls, selection, unfinished, name: &name, until: violation.at };
         let shown = builder.shown_calls();
         let mut rows = Vec::from_iter(shown.iter().flat_map(|index| builder.rows_of(*index)));
         let mut seen = BTreeSet::new();
@@ -132,6 +141,12 @@ impl Sequence {
         let [from, to] = row.ends?.map(|node| self.lanes.iter().position(|lane| lane.0 == node));
         Some([from?, to?])
     }
+}
+
+/// The calls that began until the failure.
+fn calls_until_failure<'a, N: Node>(context: &FailureContext<'a, N>) -> &'a [Call] {
+    let calls = &context.trace.remarks.traffic.calls;
+    &calls[..calls.partition_point(|it| it.request.sent.time <= context.failure_time())]
 }
 
 /// The faults, exits and restarts of the run.
@@ -177,15 +192,17 @@ struct Builder<'a> {
     /// The calls that began until the failure.
     calls: &'a [Call],
     selection: Selection,
+    unfinished: Vec<Unfinished>,
     name: &'a dyn Fn(NodeId) -> String,
     until: Time,
 }
 
 impl Builder<'_> {
-    /// If there are too many, the first ones of these: lost responses, repeats, the last call, the last writes.
+    /// If there are too many, the first ones of these: lost and missing responses, repeats, the last call, the last writes.
     fn shown_calls(&self) -> Vec<usize> {
         let Selection { calls, repeats, .. } = &self.selection;
         let marked = calls.iter().copied().filter(|it| self.calls[*it].has_lost_response()).take(2);
+        let marked = marked.chain(self.unfinished.iter().map(|it| it.index));
         let marked =
             marked.chain(repeats.iter().take(2).flat_map(|(repeat, first)| [*first, *repeat]));
         let kept =
@@ -216,12 +233,21 @@ impl Builder<'_> {
     fn rows_of(&self, index: usize) -> Vec<Row> {
         let call = &self.calls[index];
         let legs = call.legs().filter(|(_, leg)| leg.sent.time <= self.until);
+        let is_unfinished = self.unfinished.iter().any(|it| it.index == index);
         let kinds = [(RowKind::Request, "request lost"), (RowKind::Response, "response lost")];
         let mut rows = Vec::from_iter(legs.zip(kinds).map(|((ends, leg), (kind, lost))| {
             let fate = match leg.arrived {
                 None if call.kind == CONNECT => Some("no connection".to_owned()),
-                None => Some(if leg.is_dropped { lost } else { "in flight" }.to_owned()),
-                Some(_) if leg.missing_parts > 0 => Some("arrives in part".to_owned()),
+                None if leg.is_dropped => Some(lost.to_owned()),
+                // Its sender may have given it up.
+                None if self.until.since(leg.sent.time) > PUNCTUAL_MAX => {
+                    Some("not delivered".to_owned())
+                }
+                None => Some("in flight".to_owned()),
+                Some(_) if is_unfinished && kind == RowKind::Response => {
+                    Some("cut short".to_owned())
+                }
+                Some(_) if leg.is_partial() => Some("arrives in part".to_owned()),
                 Some(at) if at.time.since(leg.sent.time) > PUNCTUAL_MAX => {
                     Some(format!("arrives at {}", at.time))
                 }
@@ -231,7 +257,8 @@ impl Builder<'_> {
             let is_telling = kind == RowKind::Request || call.is_error() || has_id;
             let width = if is_telling { ROW_WIDTH } else { ROW_WIDTH / 3 };
             let (text, marks) = (self.excerpt(&leg.content.text, width), Vec::from_iter(fate));
-            let is_relevant = has_id && call.may_write();
+            let is_relevant =
+                (has_id && call.may_write()) || self.selection.equal_answers.contains(&index);
             let priority = if is_relevant { Priority::Relevant } else { Priority::Routine };
             let (ends, is_lost) = (Some(ends), leg.is_lost());
             Row { at: leg.sent, kind, ends, text, marks, is_lost, priority }
@@ -242,7 +269,10 @@ impl Builder<'_> {
         if let Some(response) = rows.get_mut(1).filter(|_| call.is_error()) {
             response.marks.push("error".to_owned());
         }
-        if rows.len() == 1 && call.expects_response() && call.request.arrived.is_some() {
+        if rows.len() == 1
+            && (call.expects_response() || is_unfinished)
+            && call.request.arrived.is_some()
+        {
             rows[0].marks.push("no response".to_owned());
         }
         for row in rows.iter_mut().filter(|row| !row.marks.is_empty()) {
@@ -272,7 +302,9 @@ impl Builder<'_> {
                     let end = ended.take_if(|end| is_error && end.0 == node).map(|end| end.1);
                     let end = end.filter(|end| end.time.since(at.time) <= PUNCTUAL_MAX);
                     let id = self.selection.id.as_deref();
-                    let id = id.filter(|id| id.len() >= LONG_ID_MIN || is_error);
+                    let id = id.filter(|id| {
+                        is_error || (id.len() >= LONG_ID_MIN && !is_access_line(text))
+                    });
                     if end.is_some() || words(text).any(|word| Some(word) == id) {
                         let text = self.excerpt(&printable(text), ROW_WIDTH);
                         rows.push(Row::event(
@@ -298,8 +330,19 @@ impl Builder<'_> {
 
     fn findings(&self, events: &[EventRecord]) -> Vec<String> {
         let firsts = BTreeSet::from_iter(self.selection.repeats.values().copied());
-        let mut findings =
-            Vec::from_iter(firsts.iter().take(2).map(|it| self.describe_repeat(*it, events)));
+        let is_repeated = |it: &&Unfinished| firsts.contains(&it.index);
+        let unfinished = self.unfinished.iter().filter(|it| !is_repeated(it));
+        // A service's request says more than that of a test, which often only waits for it.
+        let unfinished = unfinished.min_by_key(|it| self.calls[it.index].test.is_some());
+        let unfinished =
+            unfinished.map(|it| it.describe(self.calls, events, self.name, QUOTE_WIDTH));
+        // A test that tries again after an error says nothing about the failure.
+        let is_telling = |first: &&usize| {
+            let call = &self.calls[**first];
+            unfinished.is_none() || call.test.is_none() || !call.has_whole_response()
+        };
+        let repeats = firsts.iter().filter(is_telling).take(2);
+        let mut findings = Vec::from_iter(repeats.map(|it| self.describe_repeat(*it, events)));
         if findings.is_empty() {
             let mut calls = self.selection.calls.iter().map(|index| &self.calls[*index]);
             findings.extend(calls.find(|call| call.has_lost_response()).map(|call| {
@@ -311,6 +354,7 @@ impl Builder<'_> {
             }));
             findings.extend(self.describe_last_appearance(events));
         }
+        findings.extend(unfinished.filter(|_| findings.len() < 2));
         findings
     }
 
@@ -347,10 +391,10 @@ impl Builder<'_> {
             _ if call.request.arrived.is_none() => "The first request never arrived".to_owned(),
             None if !call.expects_response() => "The first request arrived".to_owned(),
             None => "The first request got no response".to_owned(),
-            Some(Leg { content, arrived, missing_parts, .. }) => {
+            Some(leg @ Leg { content, arrived, .. }) => {
                 let fate = match arrived {
                     None if call.has_lost_response() => "was lost",
-                    Some(at) if *at <= second && *missing_parts > 0 => "arrived only in part",
+                    Some(at) if *at <= second && leg.is_partial() => "arrived only in part",
                     Some(at) if *at <= second => "had arrived before the second request",
                     _ => "had not arrived by the second request",
                 };
@@ -414,7 +458,7 @@ impl Builder<'_> {
         let choice = match (&self.selection.id, self.selection.is_id_named) {
             (Some(id), true) => format!("around `{id}`, which the failure names"),
             (Some(id), false) => format!("around `{id}`, whose request went wrong"),
-            (None, _) => "the last that went wrong or came from a test; the failure names no id of the traffic".to_owned(),
+            (None, _) => "chosen from those that went wrong and the last ones of tests; the failure names no id of the traffic".to_owned(),
         };
         let mut gap = String::from(if omitted > 0 { " The earliest were not kept." } else { "" });
         if self.calls.iter().any(|it| !it.expects_response() && !it.request.content.has_data()) {

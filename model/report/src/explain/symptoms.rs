@@ -64,6 +64,8 @@ pub struct Symptoms {
     leaders: Option<Vec<NodeId>>,
     errors: BTreeMap<String, Messages>,
     lines: BTreeMap<String, Messages>,
+    /// If there are no other lines, those about unreachable peers. They are no part of the name.
+    network_lines: BTreeMap<String, Messages>,
     /// The time before the end of the run from which the lines are.
     window: Duration,
 }
@@ -111,8 +113,17 @@ impl Symptoms {
         let of_command = of_command.and_then(|text| Some((None, text.lines().last()?)));
         let errors = group_errors(errors.chain(of_command));
         let window = waited.min(OUTPUT_WINDOW);
-        let lines = repeated_lines(activity, window, &is_healthy);
-        Some(Symptoms { leaders, errors, lines, window })
+        let repeated = |is_network| {
+            let is_wanted = |node: &NodeId, line: &str| {
+                is_healthy(node) && is_network_error(line) == is_network
+            };
+            repeated_lines(activity, window, &is_wanted)
+        };
+        let lines = repeated(false);
+        // With a node that is away, such lines are to be expected.
+        let has_network_lines = lines.is_empty() && missed.is_none();
+        let network_lines = if has_network_lines { repeated(true) } else { BTreeMap::new() };
+        Some(Symptoms { leaders, errors, lines, network_lines, window })
     }
 
     /// The text for [`Failure::with_detail`](schism_history::verdict::Failure::with_detail); empty without any symptom.
@@ -124,8 +135,11 @@ impl Symptoms {
         parts.join("; ")
     }
 
-    /// The lines of a report.
+    /// The lines of a report; none without any symptom.
     pub(crate) fn report_lines(&self) -> Vec<String> {
+        if self.detail().is_empty() && self.network_lines.is_empty() {
+            return Vec::new();
+        }
         let leaders = self.leaders.as_ref().map(|leaders| match leaders[..] {
             [] => ("leader", "no healthy node led at the end".to_owned()),
             _ => ("leader", format!("{} led at the end", join_nodes(leaders.iter().copied()))),
@@ -135,10 +149,13 @@ impl Symptoms {
             _ => ("error", format!("at {}: {text}", join_nodes(nodes.iter().copied()))),
         });
         let window = format_duration(self.window);
-        let lines = self.lines.values().map(|Messages { text, nodes, count, .. }| {
-            let (times, nodes) = (format_count(*count, "time"), join_nodes(nodes.iter().copied()));
-            ("repeats", format!("{times} in the last {window} at {nodes}: {text}"))
-        });
+        let lines = self.lines.values().chain(self.network_lines.values()).map(
+            |Messages { text, nodes, count, .. }| {
+                let (times, nodes) =
+                    (format_count(*count, "time"), join_nodes(nodes.iter().copied()));
+                ("repeats", format!("{times} in the last {window} at {nodes}: {text}"))
+            },
+        );
         let all = leaders.into_iter().chain(errors).chain(lines);
         all.flat_map(|(label, text)| labelled(label, &without_digests(&text), 4)).collect()
     }
@@ -189,11 +206,11 @@ fn group_errors<'a>(
 fn repeated_lines(
     activity: &LastActivity,
     window: Duration,
-    is_healthy: &dyn Fn(&NodeId) -> bool,
+    is_wanted: &dyn Fn(&NodeId, &str) -> bool,
 ) -> BTreeMap<String, Messages> {
     let mut by_node: BTreeMap<NodeId, Vec<(Duration, &str)>> = BTreeMap::new();
     for (node, age, line) in &activity.output {
-        if *age <= window && is_healthy(node) {
+        if *age <= window {
             by_node.entry(*node).or_default().push((*age, line));
         }
     }
@@ -203,7 +220,7 @@ fn repeated_lines(
         // The lines of a node that prints very much do not reach back as far.
         let middle = if lines.len() >= OUTPUT_LINES_MAX { lines[0].0 / 2 } else { window / 2 };
         let mut early = BTreeSet::new();
-        for (age, line) in lines.into_iter().filter(|(_, line)| !is_network_error(line)) {
+        for (age, line) in lines.into_iter().filter(|(_, line)| is_wanted(&node, line)) {
             let text = shorten_line("", line);
             let pattern = symptom_pattern(&without_short_ids(&text));
             let group = groups.entry(pattern.clone()).or_default();

@@ -27,11 +27,10 @@ use schism_core::campaign::side_by_side;
 use schism_core::quote;
 use schism_core::schedule::Schedule;
 use schism_history::verdict::Violation;
-use schism_properties::judge::convergence::DIFFERENT_DATA;
 use schism_recording::observation::observe;
-use schism_recording::trace::{End, Trace, WAITING_LABEL};
+use schism_recording::trace::{End, HALF_OPEN_LABEL, Trace};
 use schism_report::erased::{failure_article, failure_report};
-use schism_report::explain::failure_context::FailureContext;
+use schism_report::explain::failure_context::{FailureContext, may_be_hang};
 use schism_report::explain::{self, NextCommands, ReportTopic, SuggestedCommand};
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::counterexample::Counterexample;
@@ -133,14 +132,15 @@ fn save_outputs(engine: &Engine, checked: &mut CheckReport, trace: &Trace<AnyNod
     }
 }
 
-/// The notes of a run that may explain its failure. The places where threads wait explain only a failure of progress.
+/// The notes of a run that may explain its failure. A half-open connection explains only a lack of progress.
 fn relevant_notes<'a>(
     trace: &'a Trace<AnyNode>,
     reported: &Violation,
 ) -> impl Iterator<Item = &'a (&'static str, String)> {
-    let is_hang = matches!(reported.failure.property.as_str(), "converges" | "available")
-        && reported.failure.wide_clause() != DIFFERENT_DATA;
-    trace.remarks.notes.iter().filter(move |(label, _)| is_hang || *label != WAITING_LABEL)
+    // If a test fails during a fault, the end of the connection may still be on its way.
+    let has_waited = reported.failure.is_about_progress() || trace.remarks.quiesced_at.is_some();
+    let is_hang = may_be_hang(&reported.failure) && has_waited;
+    trace.remarks.notes.iter().filter(move |(label, _)| is_hang || *label != HALF_OPEN_LABEL)
 }
 
 /// The command that makes the runs of a target file that were left out.

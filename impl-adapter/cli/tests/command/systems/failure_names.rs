@@ -276,3 +276,29 @@ fn a_fix_that_keeps_the_digest_is_tested_on_neighbours() {
     let report = target.replay(&format!("{comments}\n{steps}"), 0, "as when it was saved");
     assert!(report.contains(" neighbours "), "{report}");
 }
+
+#[test]
+fn a_rejection_in_node_keeps_the_name_that_earlier_releases_saved() {
+    let exit = schism::verdict::Failure {
+        property: "no panic".to_owned(),
+        clause: "a node ends by itself".to_owned(),
+    };
+    let name = |cause: &str| exit.clone().with_cause(cause);
+    let saved = name("triggerUncaughtException(err, true); | at pay");
+    assert!(name("Error: no bank | at pay").is_named_by(&saved));
+    assert!(!name("Error: no bank | at ship").is_named_by(&saved));
+}
+
+#[test]
+fn a_stuck_service_is_reported_with_its_own_errors_and_exceptions() {
+    let keys = "survives = 'crashes of db'\nsettle = '2s'\ntests = 'tests'
+        roles.db.start = 'sleep 9999'
+        roles.api = { after = 'db', start = '{here}/api', health = 'test ! -e broken' }";
+    let api = r#"sleep 3; touch broken; echo 'Exception in thread "pool" a.Closed: gone'
+        echo '  at a.Pool.run(Pool.java:1)'; while sleep 0.2; do echo 'failed: broken pipe'; done"#;
+    let target = Target::new(keys, &[("api", api), ("tests/finally_a", "")]);
+    let steps = "nodes 2 quiet settle 2s survives crashes; @5s crash db";
+    let report = target.replay(steps, 1, "api has an uncaught exception in a thread: a.Closed");
+    assert!(report.contains("at n2: failed: broken pipe"), "{report}");
+    assert!(!report.contains("waiting db:"), "{report}");
+}

@@ -48,3 +48,11 @@ fn a_search_exhausts_a_pool_without_a_read_timeout_although_its_server_replies_a
     let report = fixed.expect("replay steps --target my.toml", 0, "passed");
     assert!(!report.contains("half-open"), "{report}");
 }
+
+#[test]
+#[ignore = "needs /usr/bin/python3"]
+fn a_failure_names_the_connection_even_of_a_thread_that_only_reads() {
+    let target = target("reader", &[("tests/finally_a", "exit 1")]);
+    let steps = "nodes 2 quiet version 6 survives power-loss; @1s power-loss db";
+    target.replay(steps, 1, "api still waits for data on a connection that db no longer has");
+}

@@ -178,7 +178,8 @@ impl Kernel {
             || self.threads.all.iter().filter(|it| it.process == thread.process).count() == 1;
         let is_only_user = connection.writer.map_or_else(is_alone, |writer| writer == thread.id);
         let (thread, peer, connection) = (thread.id, connection.peer, connection.peer_tag);
-        is_only_user.then(|| PeerWait { thread, stack: self.stack_of(thread), peer, connection })
+        let stack = if is_only_user { self.stack_of(thread) } else { crate::Stack::default() };
+        Some(PeerWait { thread, stack, peer, connection, is_only_user })
     }
 
     fn count_resources(&self) -> Resources {

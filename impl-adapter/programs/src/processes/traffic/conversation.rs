@@ -86,6 +86,11 @@ impl Conversation {
         matches!(self.state, State::Undecoded(_))
     }
 
+    /// See [`Decoder::is_within_body`].
+    pub(super) fn is_within_body(&self, side: Side) -> bool {
+        matches!(&self.state, State::Decoded(decoder) if decoder.is_within_body(side))
+    }
+
     /// The label of a packet with this size and these messages. Only a readable one has a colon.
     pub(super) fn label(&self, size: usize, messages: &[Message]) -> String {
         let protocol = match &self.state {

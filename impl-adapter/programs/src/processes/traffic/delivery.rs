@@ -2,7 +2,7 @@
 
 use super::message::{Message, Part, Side};
 use schism::history::Moment;
-use schism::traffic::{CONNECT, Call, Content, Leg, TrafficRecord};
+use schism::traffic::{CONNECT, Call, Closing, Content, Leg, TrafficRecord};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -98,12 +98,15 @@ impl Delivery {
     }
 
     /// Only a handshake that fails stays in the record.
-    pub(super) fn accept(&self, calls: &mut Calls) {
+    pub(super) fn accept(&mut self, calls: &mut Calls) {
+        // An earlier SYN may have met a reset that was lost.
+        self.handshake.closing.take_if(|closing| closing.is_reset && self.pending.is_empty());
         calls.all.remove(&self.handshake.connection);
     }
 
     /// Notes that a side has sent a reset.
     pub(super) fn reset(&mut self, side: Side, at: Moment, calls: &mut Calls) {
+        self.close(side, at, true, calls);
         if let Some(call) =
             calls.all.get_mut(&self.handshake.connection).filter(|_| side == Side::Server)
         {
@@ -115,6 +118,25 @@ impl Delivery {
         }
     }
 
+    /// Notes that a side has sent a FIN or a reset. Later requests of the other side inherit that.
+    pub(super) fn close(&mut self, side: Side, at: Moment, is_reset: bool, calls: &mut Calls) {
+        let by = if side == Side::Client { self.handshake.client } else { self.handshake.server };
+        if self.handshake.closing.is_none() {
+            self.handshake.closing = Some(Closing { by, at, is_reset });
+            for number in self.pending.values() {
+                let call = calls.all.get_mut(number);
+                call.into_iter().for_each(|call| call.closing = self.handshake.closing);
+            }
+        }
+    }
+
+    /// Notes whether a side has sent only a part of its last message so far.
+    pub(super) fn set_unfinished(&self, side: Side, is_unfinished: bool, calls: &mut Calls) {
+        if let Some(id) = self.streams[side as usize].last {
+            calls.change(id, |leg| leg.is_unfinished = is_unfinished);
+        }
+    }
+
     /// Takes the messages of a packet that ends at `end`.
     pub(super) fn send(
         &mut self,
@@ -123,6 +145,7 @@ impl Delivery {
         messages: Vec<Message>,
         calls: &mut Calls,
     ) {
+        self.set_unfinished(side, false, calls);
         let stream = &mut self.streams[side as usize];
         stream.labels.insert(end, label);
         stream.first_end.get_or_insert(end);
@@ -170,6 +193,7 @@ impl Delivery {
             }
             Part::OneWay => {
                 let mut call = Call { kind: String::new(), request: leg, ..self.handshake.clone() };
+                call.is_one_way = true;
                 if side == Side::Server {
                     std::mem::swap(&mut call.client, &mut call.server);
                 }

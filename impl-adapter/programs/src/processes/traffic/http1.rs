@@ -197,6 +197,15 @@ impl Decoder for Http1 {
         "HTTP"
     }
 
+    fn is_within_body(&self, side: Side) -> bool {
+        match self.streams[side as usize].expected {
+            Expected::Head => false,
+            // A body without a length begins with the largest number, and ends with its connection.
+            Expected::Body(left) => left < u64::MAX / 2,
+            Expected::Chunk(_) | Expected::ChunkSize | Expected::Trailers => true,
+        }
+    }
+
     fn decode(
         &mut self,
         side: Side,

@@ -55,6 +55,11 @@ pub(super) trait Decoder: Send {
     /// Removes the next unit of the protocol from `input`, which is not empty. Removes nothing if that is incomplete.
     fn decode(&mut self, side: Side, input: &mut Bytes, out: &mut Messages)
     -> Result<(), Obstacle>;
+
+    /// Whether the last message of a side has announced bytes that have not come yet.
+    fn is_within_body(&self, _side: Side) -> bool {
+        false
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]

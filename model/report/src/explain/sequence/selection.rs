@@ -1,7 +1,8 @@
 //! Chooses the few calls of a run that belong to its failure: those with the id that the failure names, the calls that
 //! caused them, and those that went wrong on their way.
 
-use schism_recording::traffic::{Call, LONG_ID_MIN, words};
+use super::PUNCTUAL_MAX;
+use schism_recording::traffic::{Call, LONG_ID_MIN, Leg, words};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of the words of a failure that are tried as its id.
@@ -17,6 +18,8 @@ pub(super) struct Selection {
     pub calls: BTreeSet<usize>,
     /// For each repeated request, its first attempt.
     pub repeats: BTreeMap<usize, usize>,
+    /// The calls in which different tests got the same data as the last one.
+    pub equal_answers: BTreeSet<usize>,
 }
 
 fn is_long_id(word: &str) -> bool {
@@ -119,6 +122,33 @@ fn own_id<'a>(call: &'a Call, calls: &[Call]) -> Option<&'a str> {
     ids.min_by_key(|id| of_tests(id).len())
 }
 
+/// The message that a test has got in one of its calls. In some protocols, the server speaks first.
+fn answer_to_test(call: &Call) -> Option<&Leg> {
+    // The machine of the tests follows the nodes.
+    if call.server > call.client { Some(&call.request) } else { call.response.as_ref() }
+}
+
+/// The first call that went wrong among those that a service made while it served this one. If there is none and
+/// `takes_any` is set, the last of them.
+fn inner_call(calls: &[Call], index: usize, takes_any: bool) -> Option<usize> {
+    let outer = &calls[index];
+    let inner: Vec<usize> = if outer.test.is_some() && outer.server > outer.client {
+        // There was no request, so only the time says what led to the message.
+        let is_recent =
+            |call: &Call| outer.request.sent.time.since(call.request.sent.time) <= PUNCTUAL_MAX;
+        let earlier = (0..index).rev().take_while(|it| is_recent(&calls[*it]));
+        let own =
+            earlier.filter(|it| calls[*it].client == outer.client && calls[*it].test.is_none());
+        own.take(1).collect()
+    } else {
+        (index + 1..calls.len())
+            .filter(|it| calls[*it].test.is_none() && outer.encloses(&calls[*it]))
+            .collect()
+    };
+    let troubled = inner.iter().find(|it| calls[**it].is_troubled());
+    troubled.or(inner.last().filter(|_| takes_any)).copied()
+}
+
 impl Selection {
     /// `message` is the output that the failure quotes. `blames_test` says that a test has noticed the failure.
     pub(super) fn new(calls: &[Call], message: &str, blames_test: bool) -> Selection {
@@ -135,6 +165,7 @@ impl Selection {
             is_id_named: named.is_some(),
             calls: BTreeSet::from_iter(suspects),
             repeats: find_repeats(calls, id),
+            equal_answers: BTreeSet::new(),
         };
         // Of equal reads, as those of a test that waits, the last one is enough.
         let mut reads = BTreeSet::new();
@@ -149,12 +180,41 @@ impl Selection {
             selection.add_next_attempt(calls, last);
         }
         selection.calls.clone().into_iter().for_each(|index| selection.add_context(calls, index));
-        let is_check = |call: &Call| blames_test && call.test.is_some();
-        selection.calls.extend(calls.iter().rposition(is_check));
+        if let Some(check) = calls.iter().rposition(|call| blames_test && call.test.is_some()) {
+            selection.add_tests(calls, check);
+        }
         selection
             .repeats
             .retain(|repeat, first| [repeat, first].iter().all(|it| selection.calls.contains(it)));
         selection
+    }
+
+    /// Adds these interrupted calls, and their causes.
+    pub(super) fn add_unfinished(&mut self, calls: &[Call], indices: impl Iterator<Item = usize>) {
+        for index in indices {
+            self.calls.insert(index);
+            self.add_causes(calls, index);
+        }
+    }
+
+    /// Adds the last call of a test, and those that its server has made for it. Without an id, also adds the last calls
+    /// of earlier tests, since a shrunk schedule has only tests that the failure needs.
+    fn add_tests(&mut self, calls: &[Call], check: usize) {
+        let mut seen = BTreeSet::from([calls[check].test, None]);
+        let earlier =
+            (0..check).rev().filter(|it| self.id.is_none() && seen.insert(calls[*it].test));
+        let answer = |index: usize| answer_to_test(&calls[index]).map(|leg| &leg.content);
+        let is_equal = |index: &usize| {
+            !calls[check].is_error() && answer(*index).is_some() && answer(*index) == answer(check)
+        };
+        let (equal, others): (Vec<usize>, Vec<usize>) = earlier.partition(is_equal);
+        self.calls.extend(others.first().filter(|_| equal.is_empty()));
+        self.equal_answers.extend(equal.first().into_iter().flat_map(|first| [*first, check]));
+        for index in equal.into_iter().take(1).chain([check]) {
+            let wants_all = self.id.is_none();
+            let inner = |outer: &usize| inner_call(calls, *outer, wants_all);
+            self.calls.extend(std::iter::successors(Some(index), inner).take(FALLBACK_CALLS));
+        }
     }
 
     /// Adds the next call of the client after this one, if that went wrong. It may be why the data went no further.
@@ -191,6 +251,11 @@ impl Selection {
             self.calls
                 .extend((start..end).find(|it| is_error(&calls[*it])).into_iter().chain([end]));
         }
+        self.add_causes(calls, index);
+    }
+
+    /// Adds the call during which this one was made, and so on.
+    fn add_causes(&mut self, calls: &[Call], index: usize) {
         // If the server worked on several calls, any of them may be the cause.
         let mut effect = index;
         while let [cause] =

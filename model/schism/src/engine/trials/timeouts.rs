@@ -201,7 +201,11 @@ fn trial_schedule(
         for node in (1..=shape.nodes.min(NODES_MAX)).map(NodeId) {
             let op = (source.generate)(&mut draws, steps.len() as u64 + 1);
             let client = ClientId(node.0 % shape.clients.max(1));
-            let action = Action::Request { client, to: node.into(), op };
+            // The step names the node that gets the request.
+            let named = &shape.claim.named_nodes;
+            let mut others = (0..named.len()).map(|offset| (node.index() + offset) % named.len());
+            let to = others.find(|it| named[*it].serves_clients).map_or(node, NodeId::from_index);
+            let action = Action::Request { client, to: to.into(), op };
             steps.push(Step { when: When::At(time), action });
         }
     };
