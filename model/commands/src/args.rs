@@ -68,7 +68,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         json: Json,
     },
-    /// Test a system under random faults, and minimise any failure
+    /// Search for faults that break a system, and minimise any failure
     Check(Check),
     /// Merge the results of many runs into one report
     Report(Report),

@@ -11,7 +11,6 @@ use schism::saved_failure::is_target_file;
 use std::cmp::Reverse;
 
 mod former_topics;
-mod key_page;
 mod markdown;
 
 /// The table of contents, in the format of mdBook.
@@ -35,20 +34,15 @@ struct Docs {
 }
 
 impl Cli {
-    /// Adds the command `docs`. Each file has its path below the manual's directory, and its text. If the
-    /// schema of target files is already set, the manual also gets a page with their keys.
+    /// Adds the command `docs`. Each file has its path below the manual's directory, and its text.
     #[doc(hidden)]
     pub fn manual(mut self, files: &'static [(&'static str, &'static str)]) -> Cli {
         self.has_manual = true;
-        let schema = self.target_file_schema;
         self.command("docs", "Print or search the manual", move |words, streams| {
             let mut console = Console::new(streams, Default::default());
             let result = match Docs::try_parse_from(words) {
                 Ok(args) => {
-                    let keys = schema.map(|schema| key_page::from_schema(&schema()));
-                    let mut files = files.to_vec();
-                    files.extend(keys.as_deref().map(|page| (key_page::PATH, page)));
-                    let text = Manual { files: &files }.look_up(&args);
+                    let text = Manual { files }.look_up(&args);
                     text.and_then(|text| console.print(&text)).map(|()| Exit::Passed)
                 }
                 Err(error) => crate::args::Usage(error).print(&mut console),

@@ -97,7 +97,9 @@ impl Entry {
             reason_for_real,
             may_postpone: task.search.is_some(),
         };
-        let reason = trial.choose_time(request).map_err(|error| error.with_context(&self.name))?;
+        let reason = trial.choose_time(request).map_err(|error| {
+            CliError::from(error.with_context(&self.name)).with_topic(Some("troubleshooting"))
+        })?;
         if let Some(reason) = reason {
             console.print_note(&format!("{}: runs in real time: {reason}", self.name));
         }

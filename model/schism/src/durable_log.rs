@@ -17,7 +17,7 @@
 //! ```
 //!
 //! The log cannot see elections, commits and applied entries, so tell it about them with its `report_` methods.
-//! `schism docs check-a-consensus-library` prints a complete adapter.
+//! `schism docs facts#report-facts-from-rust` explains that, and links to a complete adapter.
 
 mod contents;
 mod format;

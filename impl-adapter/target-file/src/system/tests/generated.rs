@@ -1,5 +1,5 @@
-//! Compares the reader with stored files: the lists of keys in the manual, and the resolved target files of all releases.
-//! `UPDATE=1` rewrites the lists, and adds the files of a new release.
+//! Compares the reader with stored files: the page of keys in the manual, and the resolved target files of all releases.
+//! `UPDATE=1` rewrites that page, and adds the files of a new release.
 
 use crate::system::keys::{ACTION_KEYS, CONTAINER_KEYS, Key, ROLE_KEYS, Rule, SYSTEM_KEYS, Scope};
 use crate::system::{Lookup, absolute_folder};
@@ -28,34 +28,32 @@ fn assert_stored(path: &Path, text: &str) {
     assert!(stored == text, "{} differs at {first:?}; UPDATE=1 rewrites it", path.display());
 }
 
-/// The name of a key, with the first link of its description.
-fn entry_of(key: &Key) -> String {
-    let link = key.description.split_once("](").and_then(|(_, rest)| rest.split_once(')'));
-    let name = format!("`{}`", key.name);
+/// The row of a key. Its links to sections start at the page `source`.
+fn row_of(key: &Key, source: &str) -> String {
     let mark = if key.rules.contains(&Rule::Upgradable) { " ↑" } else { "" };
-    link.map_or_else(|| name.clone(), |(address, _)| format!("[{name}]({address})")) + mark
+    let description = key.description.replace("](#", &format!("]({source}.md#"));
+    let default = key.default().map(|it| format!(" The default is `{it}`.")).unwrap_or_default();
+    format!("| `{}`{mark} | {}{default} |\n", key.name, description.replace('|', "\\|"))
 }
 
 #[test]
-fn the_manual_lists_all_keys() {
+fn the_manual_describes_all_keys() {
     let of_scope = |scope| ROLE_KEYS.iter().filter(|key| key.scope == scope).collect();
-    let lists: [(&str, &str, Vec<&Key>); 5] = [
-        ("target-files", "# Keys of the system", SYSTEM_KEYS.iter().collect()),
-        ("target-files", "# Keys of a role", of_scope(Scope::Role)),
-        ("target-files", "# Keys of a replication group", of_scope(Scope::Group)),
-        ("target-files", "# Actions", ACTION_KEYS.iter().collect()),
-        ("containers", "# Keys", CONTAINER_KEYS.iter().collect()),
+    let tables: [(&str, &str, Vec<&Key>); 5] = [
+        ("target-files", "The system", SYSTEM_KEYS.iter().collect()),
+        ("target-files", "A role", of_scope(Scope::Role)),
+        ("target-files", "A replication group", of_scope(Scope::Group)),
+        ("target-files", "An action", ACTION_KEYS.iter().collect()),
+        ("containers", "A container", CONTAINER_KEYS.iter().collect()),
     ];
-    for (page, heading, keys) in lists {
-        const LABEL: &str = "\nKeys: ";
-        let path = in_repository(&format!("docs/reference/{page}.md"));
-        let mut text = fs::read_to_string(&path).expect("it is text");
-        let section = text.find(heading).expect(heading);
-        let start = section + text[section..].find(LABEL).expect(heading) + LABEL.len();
-        let end = start + text[start..].find(".\n").expect(heading);
-        text.replace_range(start..end, &Vec::from_iter(keys.into_iter().map(entry_of)).join(", "));
-        assert_stored(&path, &text);
+    let path = in_repository("docs/reference/keys.md");
+    let stored = fs::read_to_string(&path).expect("it is text");
+    let mut text = stored.split("\n## ").next().unwrap_or_default().to_owned();
+    for (source, heading, keys) in tables {
+        text += &format!("\n## {heading}\n\n| key | meaning |\n|---|---|\n");
+        text.extend(keys.into_iter().map(|key| row_of(key, source)));
     }
+    assert_stored(&path, &text);
 }
 
 /// The target files of a directory, by their names.
