@@ -52,13 +52,13 @@ fn error_of_target_file(line: &str) -> String {
 #[test]
 fn the_page_on_target_files_has_all_keys_placeholders_and_workloads() {
     const PAGE: &str = "docs/reference/target-files.md";
-    const CONTAINERS: &str = "docs/reference/containers.md";
+    const KEYS: &str = "docs/reference/keys.md";
     let mut keys = offered(&error_of_target_file("zzzzzzzzzzzz = 1"), "expected one of ");
     keys.extend(offered(
         &error_of_target_file("actions.compact.zzzzzzzzzzzz = 1"),
         "expected one of ",
     ));
-    let spans = code_spans(&(text(PAGE) + &text(CONTAINERS)));
+    let spans = code_spans(&(text(PAGE) + &text(KEYS)));
     assert_within(&keys, &spans);
     assert_within(&offered(&error_of_target_file("ready = 'x {zzzzzz}'"), "known are "), &spans);
     let error = error_of_target_file("workload = 'zzzzzz'").replace(", found", ";");

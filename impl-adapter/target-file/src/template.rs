@@ -96,7 +96,11 @@ impl Template {
             && program.contains('/')
             && !program.starts_with(['/', '{'])
         {
-            *program = format!("{directory}/{program}");
+            *program = format!(
+                "{}/{}",
+                directory.trim_end_matches("/."),
+                program.trim_start_matches("./")
+            );
         }
         let is_bare = |operator: &&str| {
             words.iter().any(|word| word == operator)

@@ -12,6 +12,8 @@ pub struct Survivors {
     pub(crate) files: Vec<TemporaryFile>,
     /// The paths at which the machine has replaced, added or removed a file of the real one.
     pub(crate) claimed: BTreeSet<Vec<u8>>,
+    /// The time at which the server last started, if a reboot keeps the changes to real files before it.
+    pub(crate) started_at: Option<Nanoseconds>,
     /// The paths that a real machine may have in another state.
     pub(crate) doubts: BTreeMap<Vec<u8>, Doubt>,
     /// Those of System V shared memory and semaphores, whose content is not kept.
@@ -61,13 +63,14 @@ fn is_below(path: &[u8], folder: &[u8]) -> bool {
 
 impl Survivors {
     /// Applies a reboot, which empties all temporary folders. Of the changes to the files of the real machine, it keeps
-    /// those up to the time `prepared` on the machine's wall clock.
-    pub fn reboot(&mut self, prepared: Option<Nanoseconds>) {
+    /// those that preceded the last start of the server, such as the results of its preparation.
+    pub fn reboot(&mut self) {
         const KIND: u32 = 0o170_000;
         const REGULAR: u32 = 0o100_000;
         const DIRECTORY: u32 = 0o040_000;
         let is_kept = |file: &TemporaryFile| {
-            prepared.is_some_and(|time| file.modified <= time || file.mode & KIND == DIRECTORY)
+            self.started_at
+                .is_some_and(|time| file.modified <= time || file.mode & KIND == DIRECTORY)
                 && self.claimed.iter().any(|path| is_below(&file.path, path))
         };
         let (kept, files): (Vec<_>, Vec<_>) =

@@ -19,8 +19,8 @@ use schism::trace::Panic;
 use schism::warning::{Survey, SurveyScope, Warning, WarningKind};
 use schism::{Io, Node, NodeId, TimerId};
 use schism_linux_kernel::{
-    Boot, Clocks, Ending, ErrorExit, FACT_FILE, Input, Machine, Nanoseconds, Output, Packet,
-    START_DATE, Step, Survivors, address_of,
+    Boot, Clocks, Ending, ErrorExit, FACT_FILE, Input, Machine, Nanoseconds, Output, Packet, Step,
+    Survivors, address_of,
 };
 use std::collections::BTreeMap;
 use std::panic::panic_any;
@@ -186,8 +186,6 @@ struct Uptime {
     reboots: u32,
     rebooted_at: Option<Nanoseconds>,
     survivors: Survivors,
-    /// When the node's files were last made durable, on its wall clock without the date of the start.
-    prepared_at: Option<Nanoseconds>,
 }
 
 impl Uptime {
@@ -201,9 +199,7 @@ impl Uptime {
         let own = io.notes::<Uptime>();
         if std::mem::replace(&mut own.reboots, reboots) != reboots {
             own.rebooted_at = Some(now);
-            let start = boot.date.unwrap_or(START_DATE).saturating_mul(1_000_000_000);
-            let prepared_at = own.prepared_at.filter(|_| boot.has_overlay);
-            own.survivors.reboot(prepared_at.map(|time| time.saturating_add(start)));
+            own.survivors.reboot();
         }
         // A container starts with empty temporary folders.
         let survivors =
@@ -618,8 +614,6 @@ Output::Facts(bytes) => {
     /// Makes all files durable, as sync(2) does.
     pub fn sync_files<N: Node>(&mut self, io: &mut Io<N>) {
         self.disk.sync(io);
-        let wall = io.now().0.saturating_mul(1000).saturating_add(self.wall_offset);
-        io.notes::<Uptime>().prepared_at = Some(wall);
     }
 
     /// See [`Node::messages_at_exit`].

@@ -36,7 +36,7 @@ struct Period {
     values: BTreeMap<(Counter, NodeId), (Option<u64>, u64)>,
     /// The term of each node's last entry, if it is known.
     last_terms: BTreeMap<NodeId, u64>,
-    /// For each candidate, the terms in which it was refused, and by whom.
+    /// For each candidate, the terms in which it was refused, and the voters.
     refusals: BTreeMap<NodeId, (BTreeSet<u64>, BTreeSet<NodeId>)>,
     has_election: bool,
 }

@@ -74,6 +74,8 @@ pub(super) struct Files {
     /// The temporary files that this event has changed after a change of the disk.
     changed_after_disk: BTreeSet<u64>,
     doubts: BTreeMap<Vec<u8>, Doubt>,
+    /// See `Survivors::started_at`.
+    pub started_at: Option<crate::Nanoseconds>,
 }
 
 /// The paths or the data of a real call. The recorder finds them at the addresses [`FIRST`] and [`SECOND`].
@@ -133,6 +135,7 @@ impl Files {
             has_changed_disk: false,
             changed_after_disk: BTreeSet::new(),
             doubts: BTreeMap::new(),
+            started_at: None,
         }
     }
 

@@ -1,7 +1,9 @@
 //! Tests the overlay in which a machine changes the files of the real one.
 
 use super::{Run, finish};
-use schism_linux_kernel::{Boot, Clocks, Command, FOLDER, Input, Machine, Output, Survivors};
+use schism_linux_kernel::{
+    Boot, Clocks, Command, FOLDER, Input, Job, JobKind, JobRoot, Machine, Output, Survivors,
+};
 use std::fs;
 use std::path::Path;
 use tempfile::TempDir;
@@ -19,16 +21,19 @@ fn project() -> TempDir {
     folder
 }
 
-fn start(folder: &Path, script: &str, survivors: Survivors) -> Machine {
+fn start(arguments: &[&str], survivors: Survivors) -> Machine {
     let environment = vec![("PATH".to_owned(), "/usr/bin:/bin".to_owned())];
     let boot = Boot { node: 1, has_overlay: true, environment, survivors, ..Boot::default() };
-    let script = format!("cd '{}'; {script}", folder.display());
-    let arguments = ["sh", "-c", &script].map(Into::into).into();
+    let arguments = arguments.iter().map(Into::into).collect();
     Machine::start_command(&boot, &Command { arguments, directory: FOLDER.into() }).unwrap()
 }
 
+fn in_folder(folder: &Path, script: &str) -> String {
+    format!("cd '{}'; {script}", folder.display())
+}
+
 fn run(folder: &Path, script: &str, survivors: Survivors) -> Run {
-    finish(start(folder, script, survivors))
+    finish(start(&["sh", "-c", &in_folder(folder, script)], survivors))
 }
 
 fn run_in_linux(folder: &Path, script: &str) -> Vec<String> {
@@ -74,10 +79,20 @@ fn the_operating_system_stays_read_only() {
 fn a_crash_keeps_all_changes_and_a_reboot_those_of_the_preparation() {
     const SECOND: u64 = 1_000_000_000;
     let real = project();
-    let script = "echo early > early; sleep 2; rm file; echo late > late; echo late > synced
-        sync synced; sleep 9";
-    let mut machine = start(real.path(), script, Survivors::default());
-    for now in 0..5 {
+    let mut machine = start(&[], Survivors::default());
+    for (id, kind, script) in [
+        (1, JobKind::Tool, "echo early > early"),
+        (
+            2,
+            JobKind::Server,
+            "sleep 0.5; rm file; echo late | tee late > synced; sync synced; sleep 9",
+        ),
+    ] {
+        let arguments = vec!["sh".to_owned(), "-c".to_owned(), in_folder(real.path(), script)];
+        let job = Job { id, kind, root: JobRoot::Machine, arguments, input: Vec::new() };
+        machine.step(Clocks { now: u64::from(id) * SECOND, jumped: 0 }, &[Input::Spawn(job)]);
+    }
+    for now in 3..5 {
         machine.step(Clocks { now: now * SECOND, jumped: 0 }, &[]);
     }
     let end = machine.step(Clocks::default(), &[Input::End { written_before: u64::MAX }]);
@@ -88,7 +103,7 @@ fn a_crash_keeps_all_changes_and_a_reboot_those_of_the_preparation() {
     let mut survivors = survivors.unwrap();
     let read = "cat early late file 2> /dev/null";
     assert_eq!(run(real.path(), read, survivors.clone()).lines, ["early", "late"]);
-    survivors.reboot(Some((schism_linux_kernel::START_DATE + 1) * SECOND));
+    survivors.reboot();
     let rebooted = run(real.path(), read, survivors.clone());
     assert_eq!(
         (&rebooted.lines[1..], rebooted.unsupported.len()),

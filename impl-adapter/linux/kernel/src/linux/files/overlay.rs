@@ -24,7 +24,7 @@ const SYSTEM_FOLDERS: [&str; 6] = ["/bin", "/boot", "/etc", "/lib", "/sbin", "/u
 enum Extent {
     #[default]
     Nothing,
-    /// Those in `/var` that only a packaged daemon could change.
+    /// The logs, and the others in `/var` that only a packaged daemon could change.
     Daemons,
     /// All but those of the operating system.
     Everything,
@@ -39,7 +39,7 @@ pub(super) struct Overlay {
     pub claimed: BTreeSet<Vec<u8>>,
 }
 
-/// What a call needs of a real file that it changes.
+/// The way in which a call changes a real file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Change {
     /// It creates a name, or fails if that exists.
@@ -103,19 +103,19 @@ impl Paths {
         self.aliases.is_writable(path)
             || match self.overlay.extent {
                 Extent::Nothing => false,
-                Extent::Daemons => is_in("/var") && self.is_protected(path),
+                Extent::Daemons => is_in("/var/log") || (is_in("/var") && self.is_protected(path)),
                 Extent::Everything => {
                     !SYSTEM_FOLDERS.into_iter().any(is_in) || !self.is_protected(path)
                 }
             }
     }
 
-    /// Replaces a directory in `/var` by an empty one if only its daemon may look into it, and returns its real path.
+    /// Replaces a directory in `/var` by an empty one if only its daemon may enter it, and returns its real path.
     pub(super) fn claim_closed_directory(&mut self, path: &[u8]) -> Option<Vec<u8>> {
         let is_closed = below(path, b"/var").is_some()
             && self.overlay.extent != Extent::Nothing
             && *self.host_entry(path) == Entry::Directory
-            && rustix::fs::access(path, Access::READ_OK | Access::EXEC_OK).is_err();
+            && rustix::fs::access(path, Access::EXEC_OK).is_err();
         let real = is_closed.then(|| self.overlay.claim(path).ok())??;
         fs::create_dir(as_path(&real)).ok().map(|()| real)
     }

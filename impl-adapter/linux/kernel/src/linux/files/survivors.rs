@@ -173,6 +173,7 @@ impl Files {
     /// Creates the temporary files of the last life.
     pub(super) fn restore_temporary_files(&mut self, boot: &Boot) -> io::Result<()> {
         self.doubts.clone_from(&boot.survivors.doubts);
+        self.started_at = boot.survivors.started_at;
         for path in &boot.survivors.claimed {
             self.paths.overlay.claim(path)?;
         }
@@ -258,6 +259,7 @@ impl Kernel {
         for (real, folder) in self.files.paths.temporary_folders() {
             self.files.collect(as_path(&real), &folder, &mut survivors, is_cut);
         }
+        survivors.started_at = self.files.started_at;
         survivors.claimed.clone_from(&self.files.paths.overlay.claimed);
         for path in survivors.claimed.clone() {
             let real = self.files.paths.overlay.real_path(&path);
