@@ -1,7 +1,9 @@
 //! The rule of evidence for all commands: a pass needs a success of each thing that the runs were meant to exercise.
 
 use super::services::shortfall;
-use super::{Account, BASE_RUNS, DATA_ON_DISK, DENIED_CONTROL, DENIED_GROWTH, EXPECTED_FACTS, Entry, Topic};
+use super::{
+    Account, BASE_RUNS, DATA_ON_DISK, DENIED_CONTROL, DENIED_GROWTH, EXPECTED_FACTS, Entry, Topic,
+};
 use crate::trace::JUDGE_PROPERTY;
 use schism_core::fault::{TestKind, is_action_word};
 use schism_history::durability;
