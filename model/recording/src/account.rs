@@ -88,7 +88,7 @@ pub enum Topic {
 }
 
 impl Topic {
-    const WORDS: [(Topic, &str); 24] = [
+    const WORDS: [(Topic, &str); 25] = [
         (Topic::Fault, "fault"),
         (Topic::Command, "command"),
         (Topic::Operation, "operation"),
