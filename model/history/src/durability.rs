@@ -437,7 +437,7 @@ mod tests {
                 ["crash"] => crashes.push((start, Some(end))),
                 ["failover"] => crashes.push((start, None)),
                 ["get", key, value] => {
-                    add(format!("get {key}"), Outcome::Ok(Answer(value.parse().ok())))
+                    add(format!("get {key}"), Outcome::Ok(Answer(value.parse().ok())));
                 }
                 [.., "?"] => add(words[..3].join(" "), Outcome::Unknown),
                 _ => add(step.to_owned(), Outcome::Ok(Answer(None))),

@@ -441,12 +441,13 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
     ) -> impl Iterator<Item = Schedule<Op>> {
         let has_kind = |it: &Injection| it.kind().is_some_and(|kind| kinds.contains(&kind));
         let is_wanted = move |member: &&Member| match **member {
-            Member::Single(index) => has_kind(&self.singles[index as usize]),
+            Member::Single(index) | Member::WithRetry(index) => {
+                has_kind(&self.singles[index as usize])
+            }
             Member::Pair { first, second, .. } => {
                 has_kind(&self.singles[first as usize])
                     && has_kind(&self.second_faults[second as usize])
             }
-            Member::WithRetry(index) => has_kind(&self.singles[index as usize]),
             Member::WithEnding(index, ending) => {
                 let first = &self.singles[index as usize];
                 let outages = ending.outages(&self.cluster.shape, first.affected_node());
@@ -466,8 +467,10 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
         let revealed =
             |index: u32| &self.revealed.get().expect("it has listed this case")[index as usize];
         let first = &self.singles[match member {
-            Member::Single(first) | Member::Pair { first, .. } => first,
-            Member::WithEnding(first, _) | Member::WithRetry(first) => first,
+            Member::Single(first)
+            | Member::Pair { first, .. }
+            | Member::WithEnding(first, _)
+            | Member::WithRetry(first) => first,
             Member::Discovered { .. } => unreachable!("it is in no list of the enumeration"),
             Member::Revealed(index) => revealed(index).0,
         } as usize];

@@ -877,9 +877,7 @@ fn nth_of(line: &mut Line, noun: &str) -> Result<u32> {
     let nth = ordinal(word)
         .ok_or_else(|| line.expected(&format!("the number of a {noun}, such as `the 2nd`")))?;
     if nth == 0 {
-        return Err(
-            line.error(&format!("there is no 0th {noun}: {noun}s are counted from the 1st"))
-        );
+        return Err(line.error(format!("there is no 0th {noun}: {noun}s are counted from the 1st")));
     }
     let nth = line.at_most(nth, u64::from(u32::MAX))? as u32;
     line.take(word);

@@ -9,6 +9,9 @@ use schism_history::id::{NodeId, join_nodes};
 use schism_history::time::Time;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// A counter, with its first and its last value.
+type Change = (Counter, u64, u64);
+
 /// The numbers that nodes report, in the order in which an entry passes them.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Counter {
@@ -89,7 +92,7 @@ impl Period {
             }
         }
         let groups = Vec::from_iter(groups);
-        let describe = |same: &[((Counter, u64, u64), Vec<NodeId>)]| {
+        let describe = |same: &[(Change, Vec<NodeId>)]| {
             let values = same.iter().map(|((_, first, last), nodes)| {
                 let nodes = join_nodes(nodes.iter().copied());
                 match have_grown {
@@ -143,7 +146,7 @@ mod tests {
 
     fn period(facts: &[(u64, u32, Fact)]) -> Period {
         let mut period = Period::default();
-        for (ms, node, fact) in facts.iter().cloned() {
+        for (ms, node, fact) in facts.iter().copied() {
             let (time, node) = (Time::millis(ms), NodeId(node));
             period
                 .read(&FactRecord { time, order: 0, node, incarnation: 0, fact }, Time::millis(10));

@@ -249,7 +249,7 @@ mod tests {
     fn account(exchanges: &[(&str, &str)], expected_errors: &[String]) -> Account {
         let mut account = Account::default();
         judge(expected_errors, |it| {
-            test_with(exchanges).add_to(&mut account, "parallel_driver_a", it)
+            test_with(exchanges).add_to(&mut account, "parallel_driver_a", it);
         });
         account
     }

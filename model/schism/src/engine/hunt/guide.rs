@@ -21,7 +21,7 @@ use schism_search::generate::swarm::Feature;
 use schism_search::mutate;
 use schism_search::places::{Place, find_hub};
 use schism_search::scheduler::{Slot, Slots};
-use schism_search::small_cases::{Candidate, Discoveries};
+use schism_search::small_cases::{Candidate, Discoveries, Enumeration};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -95,7 +95,7 @@ impl Guide {
 
     /// The number of cases after which a search with the default budget ends, as far as that is known by now.
     pub(super) fn default_cases(&self, engine: &Engine) -> Option<u64> {
-        self.budget.default_cases(small_cases(engine).map_or(0, |it| it.first_level_len()))
+        self.budget.default_cases(small_cases(engine).map_or(0, Enumeration::first_level_len))
     }
 
     /// Learns from the run at a position, before the feedback does.
