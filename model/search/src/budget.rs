@@ -57,7 +57,7 @@ struct Account {
     work: u64,
 }
 
-/// What a case was charged when it began.
+/// The cost that was charged for a case when it began.
 #[derive(Clone, Copy, Debug)]
 pub struct Charge {
     pub source: Source,

@@ -12,7 +12,7 @@ use schism_core::schedule::Action;
 /// Each list keeps this number of cases. Those of the oldest runs are dropped.
 const WAITING_MAX: usize = 4_096;
 
-/// The cases that wait for their turn, the next one last. What a search sees late is rare, so it comes first.
+/// The cases that wait for their turn, the next one last. A late novelty is a rare one, so it comes first.
 pub struct Novelties<Op> {
     /// Those of code, lines and files, and those of messages, whose sizes often differ by chance.
     waiting: [Vec<(Place<Op>, Ending)>; 2],

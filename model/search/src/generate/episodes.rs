@@ -394,12 +394,13 @@ impl<'a, Op: Clone> Walk<'a, Op> {
 
     /// Begins one outage in a healthy cluster, or several that build on each other.
     fn begin_episode(&mut self) {
-        let episodes: [Episode<Self>; 14] = [
+        let episodes: [Episode<Self>; 15] = [
             ("outage", 9, true, Self::begin_any),
             ("handover", 3, self.can_hand_over(), Self::hand_over),
             ("relay", 5, self.can_relay() && !self.can_raise_rivals(), Self::relay),
             ("stall", self.stall_weight(), self.can_stall(), Self::stall),
             ("deposed leaders", 2, self.can_depose(), Self::depose),
+            ("quick restarts", 2, self.can_bounce(), Self::bounce),
             ("lost data", 12, self.can_lose_data(), Self::lose_data),
             ("torn catch-up", 4, self.can_tear_catch_up(), Self::tear_catch_up),
             ("action", 8, self.can_act(), Self::act_and_reverse),

@@ -59,7 +59,7 @@ pub struct Plain<'a, Op> {
     /// Most waits are near one of these.
     usual_waits: [Duration; 2],
     longest_wait: Duration,
-    /// What is left for further waits and requests.
+    /// The remaining allowance for waits and requests.
     time_left: Duration,
     requests_left: u64,
     /// The steps that end each open fault.

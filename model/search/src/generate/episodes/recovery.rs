@@ -3,7 +3,7 @@
 use super::Walk;
 use crate::generate::Stage;
 use crate::generate::faults::{random_node, shuffled_nodes};
-use crate::generate::simple_faults::{hits_any_node, outage};
+use crate::generate::simple_faults::{BLACKOUTS, hits_any_node, outage};
 use schism_core::fault::{CrashPoint, EffectKind, Fault, FaultKind, Target};
 use schism_core::schedule::{Action, Anchor, Step, When};
 use schism_history::id::NodeId;
@@ -14,6 +14,28 @@ use std::time::Duration;
 const ECHOES_MAX: usize = 2;
 
 impl<Op: Clone> Walk<'_, Op> {
+    pub(super) fn can_bounce(&self) -> bool {
+        !self.is_bounded && BLACKOUTS.iter().any(|kind| hits_any_node(self.shape, *kind))
+    }
+
+    /// Restarts nodes faster than messages travel, so that recoveries overlap with each other and with messages of
+    /// earlier lives.
+    pub(super) fn bounce(&mut self) {
+        let has_one_victim = self.draws.chance(1, 3);
+        let most = self.draw_short(self.timeout / 8).max(self.tick * 10);
+        for _ in 0..self.draws.between(2, 8) {
+            let Some(kind) = self.draw_claimed(&BLACKOUTS) else { return };
+            let [writer, other] = [(); 2].map(|()| random_node(self.shape.nodes, &mut self.draws));
+            if self.draws.chance(1, 2) {
+                self.write(self.now, writer);
+            }
+            self.now = self.now + self.draw_within(most);
+            let node = Target::Node(if has_one_victim { self.centre } else { other });
+            self.add_fault(self.now, outage(kind, node.clone()));
+            self.add_fault(self.now, Fault::Restart { node });
+        }
+    }
+
     pub(super) fn can_tear_catch_up(&self) -> bool {
         let kinds = [FaultKind::PowerLoss, FaultKind::Partitions];
         self.stage == Stage::Late
