@@ -260,6 +260,12 @@ pub trait Spec: Sized + 'static {
     /// It must succeed. `unique` is as in [`Spec::generate`].
     fn probe(unique: u64) -> Self::Op;
 
+    /// The probe with which schedules of format 8 and earlier were saved.
+    #[doc(hidden)]
+    fn earlier_probe(unique: u64) -> Self::Op {
+        Self::probe(unique)
+    }
+
     /// The read that shows the effect of `op`. The checker sends it after all faults have ended, to
     /// find out whether an acknowledged write is still there. `None` if no read can show it.
     fn read_back(op: &Self::Op) -> Option<Self::Op>;

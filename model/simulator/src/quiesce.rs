@@ -11,13 +11,15 @@
 
 use super::admin_requests::OpenRequest;
 use super::ending::{Ending, HealedCluster, Pace, Rules, Task, find_violation};
-use super::{Lane, QueuedEvent, Run, Simulator};
+use super::{Lane, Op, QueuedEvent, Run, Simulator};
 use schism_core::fact::{FactRecord, NodeSet};
 use schism_core::fault::{Fault, OperatorStep};
+use schism_core::kernel_version::KernelBehaviour;
 use schism_core::node::Node;
 use schism_core::run_options::RunOptions;
 use schism_history::history::History;
 use schism_history::id::{ClientId, NodeId};
+use schism_history::spec::Spec;
 use schism_history::time::Time;
 use schism_history::verdict::Violation;
 use schism_properties::judge::expectations;
@@ -55,6 +57,14 @@ impl<N: Node> HealedCluster<N> for Simulator<'_, N> {
             follows_logs: true,
             awaits_commits: options.awaits_followers(),
             ..rules.in_virtual_time(options.lacks_overtime)
+        }
+    }
+
+    fn probe_write(&self, unique: u64) -> Op<N> {
+        if self.schedule.kernel().has(KernelBehaviour::SimplestProbes) {
+            N::Spec::probe(unique)
+        } else {
+            N::Spec::earlier_probe(unique)
         }
     }
 

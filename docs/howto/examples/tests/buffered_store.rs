@@ -3,6 +3,7 @@
 use proptest::prelude::*;
 use proptest_state_machine::ReferenceStateMachine;
 use schism::check::state_machine::{Concurrent, Responses};
+use schism::saved_failure::SavedFailure;
 use schism::{Check, Event, Io, Nemesis, Node, check};
 use serde::{Deserialize, Serialize};
 
@@ -56,6 +57,7 @@ enum Bug {
     None,
     NeverSyncs,
     DropsLargeValues,
+    DropsAllButOnes,
     DropsAllIfStartedAt(u64),
 }
 
@@ -77,7 +79,8 @@ impl Node for Store {
         match (op.as_inner(), self.bug) {
             (Transition::Sum, _) => return io.ok(id, Some(sum)),
             (Transition::Flush, Bug::NeverSyncs)
-            | (Transition::Add(500..), Bug::DropsLargeValues) => {}
+            | (Transition::Add(500..), Bug::DropsLargeValues)
+            | (Transition::Add(2..), Bug::DropsAllButOnes) => {}
             (Transition::Flush, _) => io.disk().sync("sum"),
             (_, Bug::DropsAllIfStartedAt(initial)) if initial == self.initial => {}
             (Transition::Add(value), _) => {
@@ -154,4 +157,15 @@ fn a_model_that_does_not_draw_them_leaves_other_states_untested() {
         Concurrent::<Model<false>>::untested_states()
             .is_some_and(|it| it.contains("initial state"))
     );
+}
+
+#[test]
+fn a_saved_failure_keeps_the_probe_of_its_release() {
+    let fails = |format| {
+        let text = format!("# format {format}\nnodes 1");
+        let check = store(Bug::DropsAllButOnes).linearizable();
+        let report = check.replay(&SavedFailure::parse(&text), None, "a test").expect("it parses");
+        report.report.contains("FAILED")
+    };
+    assert_eq!([8, 9].map(fails), [true, false]);
 }

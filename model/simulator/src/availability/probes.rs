@@ -4,6 +4,7 @@
 
 use super::keys::{KEYS_MAX, Key, choose_keys, is_stale};
 use super::{Phase, ProbeTest, Stopped};
+use crate::ending::HealedCluster;
 use crate::{Harness, Op};
 use schism_core::fault::Fault;
 use schism_core::node::Node;
@@ -282,7 +283,8 @@ impl<N: Node> Phase<'_, '_, N> {
             let (client, op) = match of_key {
                 Some(op) => (ClientId(NODE_CLIENTS.0 + node.0), op),
                 None => {
-                    (CLIENT, harness.map_or_else(|| N::Spec::probe(unique), |it| it.probe(unique)))
+                    let own = || self.simulator.probe_write(unique);
+                    (CLIENT, harness.map_or_else(own, |it| it.probe(unique)))
                 }
             };
             let step = Some(self.step);

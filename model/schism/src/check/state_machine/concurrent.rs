@@ -176,6 +176,10 @@ impl<M: Responses> Spec for Concurrent<M> {
         Transitions::<M>::probe(M::is_read)
     }
 
+    fn earlier_probe(unique: u64) -> Self::Op {
+        Transitions::<M>::random_write(M::is_read, Seed(unique))
+    }
+
     fn read_back(op: &Self::Op) -> Option<Self::Op> {
         M::read_back(op).map(|read| Json::new(read).into())
     }

@@ -83,6 +83,13 @@ where
         Self::draw(&state, Seed(draws.bits()))
     }
 
+    /// Draws a transition like [`Self::generate`]. It is a write, unless those are very rare.
+    pub fn random_write(is_read: fn(&M::Transition) -> bool, seed: Seed) -> Operation<M> {
+        let mut draws = seed.draws();
+        let mut generated = (0..TRIES_MAX).map(|_| Self::generate(&mut draws));
+        generated.find(|op| !is_read(op)).unwrap_or_else(|| Self::generate(&mut draws))
+    }
+
     /// The simplest write. A probe is no step, so a value that fails in it could be neither shrunk nor saved.
     pub fn probe(is_read: fn(&M::Transition) -> bool) -> Operation<M> {
         let known = PROBES.with_borrow(|all| all.get(&TypeId::of::<M>())?.downcast_ref().cloned());
