@@ -62,6 +62,12 @@ fn is_below(path: &[u8], folder: &[u8]) -> bool {
 }
 
 impl Survivors {
+    /// Whether the machine has its own version of any file of the real one.
+    #[must_use]
+    pub fn has_overlay_files(&self) -> bool {
+        !self.claimed.is_empty()
+    }
+
     /// Applies a reboot, which empties all temporary folders. Of the changes to the files of the real machine, it keeps
     /// those that preceded the last start of the server, such as the results of its preparation.
     pub fn reboot(&mut self) {

@@ -138,6 +138,7 @@ pub struct NodeMachine {
     grace_period: Duration,
     unsupported: Arc<OnceLock<String>>,
     was_empty: bool,
+    is_prepared: bool,
     /// The time that the program takes to start. The first event uses it up.
     start_time: Nanoseconds,
     /// The delay after which a supervisor restarts the program if it exits.
@@ -186,6 +187,8 @@ struct Uptime {
     reboots: u32,
     rebooted_at: Option<Nanoseconds>,
     survivors: Survivors,
+    /// Whether the disk was still empty when the node had been prepared.
+    is_prepared_elsewhere: bool,
 }
 
 impl Uptime {
@@ -302,6 +305,8 @@ impl NodeMachine {
             grace_period,
             unsupported,
             was_empty,
+            is_prepared: io.notes::<Uptime>().is_prepared_elsewhere
+                && boot.survivors.has_overlay_files(),
             // Real machines never start at once, so ids and seeds from their clocks differ.
             start_time: 1000 * Nanoseconds::from(id.0) + io.seed() % 1000,
             restart_after: None,
@@ -611,8 +616,10 @@ Output::Facts(bytes) => {
         true
     }
 
-    /// Makes all files durable, as sync(2) does.
+    /// Makes the files of a node that has just been prepared durable, as sync(2) does.
     pub fn sync_files<N: Node>(&mut self, io: &mut Io<N>) {
+        let is_empty = io.stored_files.is_empty();
+        io.notes::<Uptime>().is_prepared_elsewhere |= is_empty;
         self.disk.sync(io);
     }
 
@@ -651,6 +658,12 @@ Output::Facts(bytes) => {
     #[must_use]
     pub const fn was_empty(&self) -> bool {
         self.was_empty
+    }
+
+    /// Whether an earlier life was prepared outside the disk, and the overlay still has the result.
+    #[must_use]
+    pub const fn is_prepared(&self) -> bool {
+        self.is_prepared
     }
 
     /// The machine itself.

@@ -91,6 +91,10 @@ pub(super) trait Hosts {
 
     /// Makes sure that a node has its folder. Returns whether that is new.
     fn create_folder(&mut self, node: NodeId) -> Result<bool>;
+    /// Whether a node with an empty folder still has the result of its `prepare` command, because that wrote elsewhere.
+    fn keeps_preparation(&self, _node: NodeId) -> bool {
+        false
+    }
     /// Fills a new folder with the result of a command that has to run only once.
     async fn copy_prepared(&self, node: NodeId, prepare: &[String]) -> Result<()>;
     /// Starts the program of a node.
@@ -534,7 +538,7 @@ where
         if let Some(join) = join {
             self.hosts.shell(node).run(&self.fill(join, node)).await?;
         } else if is_new {
-            if !spec.prepares_once {
+            if !spec.prepares_once && !self.hosts.keeps_preparation(node) {
                 self.prepare_folder(node).await?;
             }
             self.restore(node).await?;

@@ -62,6 +62,7 @@ pub(in crate::processes) enum Order {
         node: u32,
         life: u32,
         is_empty: bool,
+        is_prepared: bool,
     },
     Down {
         node: u32,

@@ -71,6 +71,7 @@ struct RemoteMachine {
     life: u32,
     is_up: bool,
     is_empty: bool,
+    is_prepared: bool,
     /// The program must not start before this time.
     starts_at: Option<Instant>,
     /// The last status that the simulator has got.
@@ -131,6 +132,10 @@ impl Hosts for SimulatedHosts {
 
     fn create_folder(&mut self, node: NodeId) -> Result<bool> {
         Ok(std::mem::take(&mut self.machines[node.index()].is_empty))
+    }
+
+    fn keeps_preparation(&self, node: NodeId) -> bool {
+        self.machines[node.index()].is_prepared
     }
 
     async fn copy_prepared(&self, node: NodeId, prepare: &[String]) -> Result<()> {
@@ -463,9 +468,10 @@ impl SimulatedCluster {
             Order::Fault => {}
             Order::ListMembers(node) => self.report_members(NodeId(node)),
             Order::Pad(bytes) => self.sessions.value_size = bytes,
-            Order::Up { node, life, is_empty } => {
+            Order::Up { node, life, is_empty, is_prepared } => {
                 let machine = &mut self.hosts.machines[NodeId(node).index()];
                 (machine.life, machine.is_up, machine.is_empty) = (life, true, is_empty);
+                machine.is_prepared = is_prepared;
                 self.nodes[NodeId(node).index()].member.is_wanted = true;
             }
             Order::Down { node, has_exited } => {

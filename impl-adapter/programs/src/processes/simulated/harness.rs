@@ -436,7 +436,9 @@ impl SystemHarness {
                 jobs.into_iter().for_each(|job| state.end_job(job, None));
             }
             if let Some((life, server)) = life(new).zip(run.node(id)).filter(|_| !is_same_life) {
-                state.order(Order::Up { node, life, is_empty: server.machine.was_empty() });
+                let (is_empty, is_prepared) =
+                    (server.machine.was_empty(), server.machine.is_prepared());
+                state.order(Order::Up { node, life, is_empty, is_prepared });
             }
             let is_paused = matches!(new, MachineState::Paused(_));
             if is_paused != (is_same_life && matches!(old, MachineState::Paused(_))) {
