@@ -384,14 +384,15 @@ edition = "2024"
 {schism}{for_tests}
 # Without optimisation, a search takes several times as long. The other settings shorten builds.
 [profile.dev]
-opt-level = 1
+opt-level = 2
 lto = "off"
 debug = "line-tables-only"
 
 [profile.dev.package]
-"*" = {{ debug = false, incremental = false, codegen-units = 4 }}
-schism = {{ debug-assertions = false, overflow-checks = false }}
-schism-history = {{ debug-assertions = false, overflow-checks = false }}
+"*" = {{ opt-level = 1, debug = false, incremental = false, codegen-units = 4 }}
+schism = {{ opt-level = 0, debug-assertions = false }}
+schism-report = {{ opt-level = 0, debug-assertions = false }}
+schism-history = {{ debug-assertions = false }}
 
 # Remove this table to make the package a member of a workspace around it.
 [workspace]
