@@ -108,7 +108,7 @@ fn help_and_completions_know_all_commands() {
 #[test]
 fn the_short_help_has_groups_and_names_each_option() {
     let folder = Folder::new("short-help");
-    let help = expect(&folder, "schism -h", 0, "\n\nFind bugs:\n  check        Test a system");
+    let help = expect(&folder, "schism -h", 0, "\n\nFind bugs:\n  check        Search for faults");
     let (_, others) = help.split_once("Other commands:\n").expect("it has this group");
     let others = others.lines().map_while(|line| line.split_whitespace().next());
     assert_eq!(others.collect::<Vec<&str>>(), ["completions", "run", "help"]);

@@ -215,7 +215,7 @@ fn a_repeated_refusal_is_not_tried_on_real_processes() {
     let report =
         counter(1, 1, "").expect(REPLAY, 2, "go away\"}. The nodes kept refusing that request");
     assert!(!report.contains("the same with real processes"), "{report}");
-    assert!(report.contains("docs target-files"), "{report}");
+    assert!(report.contains("docs troubleshooting"), "{report}");
 }
 
 #[test]
