@@ -187,7 +187,7 @@ mod tests {
         let work = |millis: u64| {
             let costs = [millis / 10, millis, 0, 0, 0];
             let [small, walks, ..] = counts(Budget::new(false), [1, 3, 0, 0, 0], costs, None);
-            (small * costs[0] + walks * costs[1]) / 1_000
+            (small * costs[0] + walks * costs[1]).div_ceil(1_000)
         };
         assert_eq!([100, 700, 800, 1_000, 2_000].map(work), [60, 60, 64, 80, 160]);
     }

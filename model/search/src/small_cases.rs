@@ -489,8 +489,11 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
             _ if first.is_thread_delay() => script.overtake(first),
             _ => script.single(first, first.is_at_rest && first.span == Span::Long),
         }
-        if let Member::Revealed(index) = member {
-            script.single(&revealed(index).1, false);
+        match member {
+            Member::Revealed(index) => script.single(&revealed(index).1, false),
+            // Its run must repeat in the cases that add a fault at the points which it reveals.
+            Member::Single(_) => {}
+            _ => script.seed_commands(turn),
         }
         self.finish(script, member, turn)
     }

@@ -28,6 +28,8 @@ const CANDIDATES: usize = 3;
 /// A request may have the same kind of effect at one node several times, for example once in each phase. This many count,
 /// and the last one.
 const OCCURRENCES_MAX: u32 = 5;
+/// Each operation on a file leaves another state behind, so more of them get cases. The rest count as not covered.
+const FILE_OCCURRENCES_MAX: u32 = 32;
 /// This number of commits of periodic work are points of their own.
 const PERIODIC_COMMITS: u32 = 3;
 /// Further points get no cases, but their faults count among those that a search has not covered.
@@ -181,6 +183,8 @@ struct Surveyor<'a, Op> {
     background: BTreeSet<u64>,
     /// The points so far: the kinds of request and of effect, the occurrence, and whether it is midway.
     known: BTreeSet<(String, u64, u32, bool)>,
+    /// The points that come after all others.
+    last_points: Vec<Point>,
 }
 
 /// Makes the base runs, and completes the description of the cluster with what they show.
@@ -223,6 +227,7 @@ pub(super) fn make_base_runs<Op: Clone + PartialEq + Display>(
         is_first_acknowledged,
         background,
         known,
+        last_points: Vec::new(),
     };
     let start_run = surveyor.start_cluster();
     let idle_run = surveyor.tour();
@@ -239,9 +244,10 @@ pub(super) fn make_base_runs<Op: Clone + PartialEq + Display>(
     let mut runs = surveyor.runs;
     // The user has listed the unusual values to reach this work.
     runs.points.rotate_left(usual);
+    runs.points.extend(surveyor.last_points);
     runs.kinds_in_any_run =
         runs.points.iter().map(|it| cluster.kind_in_any_run(&it.seen)).collect();
-    runs.left_out = runs.points.split_off(runs.points.len().min(POINTS_MAX));
+    runs.left_out.extend(runs.points.split_off(runs.points.len().min(POINTS_MAX)));
     runs
 }
 
@@ -610,15 +616,23 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
             // A crash between two messages of a broadcast leaves their receivers in different states.
             let is_message = matches!(effect, PointEffect::Message { .. });
             let is_midway = is_message && count(&mut broadcasts, (kind, *node, *at)) > 1;
+            let is_of_file = matches!(effect, PointEffect::Disk { file: Some(_), .. });
             let identity = match effect {
                 // No request has been sent on it, so all are alike.
                 PointEffect::Connection { .. } => (String::new(), kind, 1, false),
+                _ if is_of_file => (name.to_owned(), kind, occurrence, false),
                 _ => (name.to_owned(), kind, occurrence.min(OCCURRENCES_MAX + 1), is_midway),
             };
-            if (occurrence <= OCCURRENCES_MAX || is_last) && self.known.insert(identity) {
+            let is_usual = occurrence <= OCCURRENCES_MAX || is_last;
+            if (is_usual || is_of_file) && self.known.insert(identity) {
                 self.runs.kinds.insert(kind);
                 let is_repeated = occurrence > 1 || is_message && self.background.contains(&kind);
-                self.runs.points.push(Point { is_repeated, is_midway, ..point });
+                let list = match occurrence {
+                    _ if is_usual => &mut self.runs.points,
+                    ..=FILE_OCCURRENCES_MAX => &mut self.last_points,
+                    _ => &mut self.runs.left_out,
+                };
+                list.push(Point { is_repeated, is_midway, ..point });
             }
         }
     }

@@ -77,6 +77,15 @@ impl<'a, Op: Clone> Script<'a, Op> {
         self.ask_returned_node(fault);
     }
 
+    /// Gives the test commands after the base run their own random choices. Otherwise all cases would share a few.
+    pub(super) fn seed_commands(&mut self, number: u64) {
+        for step in &mut self.steps[self.base.steps.len()..] {
+            if let Action::Fault(Fault::Run { seed, .. }) = &mut step.action {
+                *seed = Some(number);
+            }
+        }
+    }
+
     /// Sends a request while the node's timer expires, and reads afterwards.
     fn cross_timer(&mut self, fault: &Injection, time: Duration) {
         let (write, server) = (self.conflicts.next(), self.nearest_server(fault));

@@ -21,12 +21,14 @@ def load(name: str) -> None:
                 key, value = line.split()
                 values[key] = value
                 changed.update([key] if name == "journal" else [])
-            elif "two-writes" in bugs:
+            elif "two-writes" in bugs or ("long-record" in bugs and line.strip()):
                 sys.exit("a record has no value")
 
 
 def store(key: str, value: str) -> None:
     parts = [f"{key} ", f"{value}\n"] if "two-writes" in bugs else [f"{key} {value}\n"]
+    if "long-record" in bugs:
+        parts = [" "] * 12 + [f"{key} ", f"{value}\n"] + [" "] * 12
     for part in parts:
         os.write(journal, part.encode())
     values[key] = value

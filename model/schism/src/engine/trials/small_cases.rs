@@ -180,7 +180,7 @@ fn unlimited_mix(engine: &Engine, cases: &Enumeration<AnyOp>) -> Mix {
     let is_small = first_level <= SMALL_SYSTEM_MAX;
     let dense = if is_small { first_level } else { first_level.min(DENSE_CASES_MAX) };
     Mix {
-        head,
+        head: head.min(dense),
         dense,
         in_a_row,
         total: if cases.has_second_level() { u64::MAX } else { first_level },
