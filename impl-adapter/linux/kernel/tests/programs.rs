@@ -202,6 +202,22 @@ fn each_folder_on_the_way_to_a_file_is_in_the_listing_of_its_parent() {
 }
 
 #[test]
+fn results_that_appear_in_a_project_do_not_change_its_status() {
+    let real = tempfile::tempdir().unwrap();
+    let status = || {
+        let alias = Alias::new("files", real.path());
+        let script = r#"stat -c '%h %y %z' "$0" - < "$0"; ls -a "$0""#;
+        let arguments = ["/bin/sh", "-c", script, &alias.path()].map(Into::into).into();
+        let boot = Boot { node: 1, aliases: vec![alias], ..Boot::default() };
+        let command = Command { arguments, directory: FOLDER.into() };
+        finish(Machine::start_command(&boot, &command).unwrap()).lines
+    };
+    let before = status();
+    fs::create_dir_all(real.path().join("target/schism")).unwrap();
+    assert_eq!((before.len(), &before), (4, &status()));
+}
+
+#[test]
 fn a_test_that_fails_right_after_a_denied_call_has_no_verdict() {
     let has_verdict = |script: &str| {
         let mut machine = start(1, &[]);

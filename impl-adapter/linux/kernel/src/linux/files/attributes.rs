@@ -278,6 +278,17 @@ impl Kernel {
         }
     }
 
+    /// The status of a file of the real machine. Schism saves its results in the directories of a project while a search
+    /// runs, so their times and numbers of links must not show.
+    fn host_status(&mut self, path: &[u8], real: &Stat) -> Status {
+        if real.st_mode & S_IFMT != S_IFDIR || self.files.paths.aliases.real_path(path).is_none() {
+            return self.real_status(real, false);
+        }
+        let mut fixed = *real;
+        (fixed.st_mtime, fixed.st_mtime_nsec, fixed.st_nlink) = (0, 0, 1);
+        self.real_status(&fixed, false)
+    }
+
     pub(super) fn base_status(file: &BaseFile) -> Status {
         let (attributes, time) = (&file.attributes, file.modified);
         let is_directory = attributes.kind() == S_IFDIR;
@@ -351,7 +362,7 @@ impl Kernel {
                 if self.boot.logs_calls && real.st_mode & S_IFMT != S_IFDIR {
                     self.note_real_file(&place.path, &real);
                 }
-                return Ok(self.real_status(&real, false));
+                return Ok(self.host_status(&place.path, &real));
             }
             Location::Base(file) if place.has_slash && file.attributes.kind() != S_IFDIR => {
                 return fail(libc::ENOTDIR);
@@ -368,7 +379,11 @@ impl Kernel {
             Body::File(file) => {
                 return Ok(match &file.base {
                     Some(base) => Kernel::base_status(base),
-                    None => self.real_status(&rustix::fs::fstat(&file.file)?, file.is_own),
+                    None if file.is_own => self.real_status(&rustix::fs::fstat(&file.file)?, true),
+                    None => {
+                        let (path, real) = (file.path.clone(), rustix::fs::fstat(&file.file)?);
+                        self.host_status(&path, &real)
+                    }
                 });
             }
             Body::Device(device) => {
