@@ -7,10 +7,12 @@ use crate::{Service, Setup};
 use proptest_state_machine::{ReferenceStateMachine, StateMachineTest};
 use schism::check::state_machine::transitions::{Operation, Transitions, digest_of_state};
 use schism::history::Outcome;
+use schism::observation::Observation;
 use schism::seed::{Draws, Seed};
 use schism::spec::{MakeSequence, Spec};
 use schism::values::Json;
-use schism::{Check, Nemesis};
+use schism::verdict::Verdict;
+use schism::{Check, Nemesis, Property, durability};
 use schism_linux_kernel::{FOLDER, Machine, Output, guest};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::error::Error;
@@ -35,8 +37,9 @@ pub type OpenResult<T> = Result<<T as StateMachineTest>::SystemUnderTest, Box<dy
 /// files, memory maps and threads. `schism docs crash-test-a-storage-crate` prints an example.
 ///
 /// Schism calls the test's own `apply` and `check_invariants` for each transition. They must panic if the store returns
-/// an error; after an injected disk error, that counts as a crash. After each crash, Schism opens the store again. It
-/// must then hold the state after some prefix of the transitions, which includes all up to the last flush.
+/// an error; after an injected disk error, that counts as a crash. A failed assertion in `check_invariants` never does.
+///
+/// After each crash, Schism opens the store again. It must then hold the state after some prefix of the transitions, which includes all up to the last flush.
 ///
 /// The transitions must implement serde's `Serialize` and `Deserialize`, so that regression files can hold them.
 #[diagnostic::on_unimplemented(
@@ -71,7 +74,33 @@ pub trait CrashTest:
         let setup = Setup { is_crash_test: true, ..Setup::new() };
         let check = setup.check_program(|boot| Machine::start(boot, run::<Self>));
         let faults = Nemesis::new().crashes().power_loss().disk_errors();
-        check.nodes(1).clients(1).operations(transitions).survives(faults)
+        let evidence = Durability::<Self>(Self::is_flush);
+        check.nodes(1).clients(1).operations(transitions).survives(faults).property(evidence)
+    }
+}
+
+/// Says which runs have tested durability. The node itself compares the store with the model, and reports any failure.
+struct Durability<T: CrashTest>(fn(&Transition<T>) -> bool);
+
+impl<T: CrashTest> Property<Service<TransitionsOf<T>>> for Durability<T> {
+    fn name(&self) -> &str {
+        durability::PROPERTY
+    }
+
+    fn judge(&self, _: &Observation<'_, Service<TransitionsOf<T>>>) -> Verdict {
+        Verdict::Pass
+    }
+
+    fn needs_detailed_facts(&self) -> bool {
+        false
+    }
+
+    fn has_evidence(&self, run: &Observation<'_, Service<TransitionsOf<T>>>) -> bool {
+        let operations = run.history.operations.iter();
+        let mut applied = operations.filter(|it| it.outcome == Outcome::Ok(Completion::Applied));
+        let flush = applied.find(|it| (self.0)(it.op.as_inner()));
+        let crash = run.life_changes().iter().rfind(|it| it.down.is_some());
+        flush.zip(crash).is_some_and(|(flush, crash)| flush.completed < crash.at)
     }
 }
 
@@ -150,7 +179,7 @@ fn run<T: CrashTest>() {
         guest::emit(&Output::Unsupported(reason));
     }
     let mut state = recover::<T>(&store, initial, &journal);
-    T::check_invariants(&store, &state);
+    failures::compare(|| T::check_invariants(&store, &state));
     for message in std::iter::once(first).chain(std::iter::repeat_with(guest::receive)) {
         let Command::Request(id, text) = decode(&message) else { continue };
         let transition = parse::<T>(&text);
@@ -160,10 +189,10 @@ fn run<T: CrashTest>() {
             Notice::Progress(Progress::Began(text)).send();
             state = T::Reference::apply(state, &transition);
             store = T::apply(store, &state, transition);
-            T::check_invariants(&store, &state);
             if is_flush {
                 report_completed(Progress::Flushed);
             }
+            failures::compare(|| T::check_invariants(&store, &state));
             completion = Completion::Applied;
         }
         let answer = serde_json::to_string(&Outcome::Ok(completion)).expect("it is plain data");

@@ -37,6 +37,8 @@ static HAS_MAIN_ENDED: AtomicBool = AtomicBool::new(false);
 thread_local! {
     /// Whether a panic of this thread is no failure.
     static IS_PANIC_EXPECTED: Cell<bool> = const { Cell::new(false) };
+    /// Whether this thread compares a store with its model.
+    static IS_COMPARING: Cell<bool> = const { Cell::new(false) };
 }
 
 /// A panic in a node.
@@ -49,6 +51,8 @@ pub(crate) struct NodePanic {
     pub place: String,
     /// Whether the thread belongs to the test. No claim excuses its panic.
     pub is_in_test: bool,
+    /// Whether a store has returned wrong data instead of an error. No disk error excuses that.
+    pub shows_wrong_data: bool,
     pub frames: Vec<i32>,
 }
 
@@ -75,6 +79,19 @@ pub(crate) fn catch_quietly(code: impl FnOnce()) -> Result<(), String> {
     result.map_err(|payload| message_of(&*payload))
 }
 
+/// Runs code in which a failed assertion means that a store has returned wrong data.
+#[cfg(feature = "state-machine")]
+pub(crate) fn compare(code: impl FnOnce()) {
+    IS_COMPARING.set(true);
+    code();
+    IS_COMPARING.set(false);
+}
+
+/// Whether the standard library has written this message for an assertion that is not about a `Result`.
+fn is_failed_comparison(message: &str) -> bool {
+    message.starts_with("assertion ") && !message.contains("Err(") && !message.contains("is_ok()")
+}
+
 fn message_of(payload: &dyn std::any::Any) -> String {
     let text = payload.downcast_ref::<String>().map(String::as_str);
     let message = text.or_else(|| payload.downcast_ref::<&str>().copied());
@@ -89,8 +106,10 @@ fn report_panic(info: &PanicHookInfo<'_>) {
     let location = info.location().map_or_else(String::new, |place| {
         format!("{}:{}", place.file().rsplit('/').next().unwrap_or_default(), place.line())
     });
+    let message = message_of(info.payload());
     Notice::Panicked(NodePanic {
-        message: message_of(info.payload()),
+        shows_wrong_data: IS_COMPARING.get() && is_failed_comparison(&message),
+        message,
         location,
         place: info.location().map_or_else(String::new, ToString::to_string),
         is_in_test: is_in_test(),

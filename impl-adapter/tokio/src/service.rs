@@ -34,6 +34,7 @@ struct Reports {
     /// For each location, the whole path and the frames of the last panic there.
     backtraces: BTreeMap<String, (String, Vec<i32>)>,
     bad_recovery: Option<BadRecovery>,
+    has_wrong_data: bool,
 }
 
 impl<S: Spec<Ret: DeserializeOwned>> Service<S> {
@@ -66,6 +67,7 @@ impl<S: Spec<Ret: DeserializeOwned>> Service<S> {
                 disturbances: Vec::new(),
                 backtraces: BTreeMap::new(),
                 bad_recovery: None,
+                has_wrong_data: false,
             },
             serves_clients: !setup.without_clients.contains(&id),
             spec: PhantomData,
@@ -113,7 +115,15 @@ impl<S: Spec<Ret: DeserializeOwned>> Program<Service<S>> for Reports {
             Notice::KnowsDisturbance(name) => self.disturbances.push(name),
             Notice::Progress(progress) => io.notes::<Journal>().apply(progress),
             Notice::BadRecovery(reason, _) => self.bad_recovery = Some(reason),
-            Notice::Panicked(NodePanic { message, location, place, frames, .. }) => {
+            Notice::Panicked(NodePanic {
+                message,
+                location,
+                place,
+                frames,
+                shows_wrong_data,
+                ..
+            }) => {
+                self.has_wrong_data |= shows_wrong_data;
                 log(&format!("ERROR panicked at {place}: {message}"));
                 let text = format!("survived a panic at {place}: {message}");
                 let warning = Warning::new(WarningKind::Exception, io.id(), &location, text);
@@ -122,6 +132,10 @@ impl<S: Spec<Ret: DeserializeOwned>> Program<Service<S>> for Reports {
             }
         }
         Ok(())
+    }
+
+    fn has_wrong_data(&self) -> bool {
+        self.has_wrong_data
     }
 
     fn find_panic(&self, step: &Step, may_survive: bool) -> Option<RemotePanic> {

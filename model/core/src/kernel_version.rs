@@ -157,8 +157,6 @@ behaviours! {
     6 => Timing DirectorySyncs,
     /// A node can change the files of the real machine, in an overlay of its own.
     6 => Correction HostOverlay,
-    /// The probe of a state machine is its simplest write, and not a random one.
-    6 => Timing SimplestProbes,
 }
 
 /// A version of the simulated kernel. The default is the latest.

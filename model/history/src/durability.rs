@@ -394,7 +394,7 @@ impl Search<'_> {
             let operation =
                 event.operation.filter(|(_, part)| prefix.only_part.is_none_or(|it| it == *part));
             let Some((operation, part)) = operation else {
-                extensions.push((next.flush(), false));
+                extensions.push((if event.is_flush { next.flush() } else { next }, false));
                 continue;
             };
             if is_optional && self.is_in_order {
@@ -449,7 +449,7 @@ mod tests {
             flushes: &flushes,
             crashes,
         })
-        .judge(1 << 16)
+        .judge(1 << 19)
         {
             Verdict::Pass => None,
             Verdict::Fail(violation) => Some(violation.failure.clause),

@@ -14,7 +14,6 @@ use super::ending::{Ending, HealedCluster, Pace, Rules, Task, find_violation};
 use super::{Lane, Op, QueuedEvent, Run, Simulator};
 use schism_core::fact::{FactRecord, NodeSet};
 use schism_core::fault::{Fault, OperatorStep};
-use schism_core::kernel_version::KernelBehaviour;
 use schism_core::node::Node;
 use schism_core::run_options::RunOptions;
 use schism_history::history::History;
@@ -61,10 +60,11 @@ impl<N: Node> HealedCluster<N> for Simulator<'_, N> {
     }
 
     fn probe_write(&self, unique: u64) -> Op<N> {
-        if self.schedule.kernel().has(KernelBehaviour::SimplestProbes) {
-            N::Spec::probe(unique)
-        } else {
+        // Both changes came with the same format.
+        if self.run_options().lacks_progress_rules {
             N::Spec::earlier_probe(unique)
+        } else {
+            N::Spec::probe(unique)
         }
     }
 

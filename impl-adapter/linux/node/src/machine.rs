@@ -57,6 +57,11 @@ pub trait Program<N: Node> {
         step.ending
     }
 
+    /// Whether the program ends because it has found wrong data, which a disk error does not excuse.
+    fn has_wrong_data(&self) -> bool {
+        false
+    }
+
     /// The first panic of an event. If `may_survive` is set, the claim allows those of tasks.
     fn find_panic(&self, _step: &Step, _may_survive: bool) -> Option<RemotePanic> {
         None
@@ -443,7 +448,7 @@ impl NodeMachine {
         let exits: Vec<Output> = step.outputs.extract_if(.., is_exit).collect();
         self.handle_outputs(step.outputs, message, program, io);
         self.disk.end_event(due);
-        let excuse = self.disk.excuse(crash.as_ref(), io);
+        let excuse = self.disk.excuse(crash.as_ref(), io).filter(|_| !program.has_wrong_data());
         let is_excused = excuse.is_some();
         let may_crash = is_excused || self.faults.excuses_exit(io.monotonic_now());
         for output in exits.into_iter().filter(|_| !stops && !may_crash && report.is_none()) {

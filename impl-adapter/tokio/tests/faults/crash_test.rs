@@ -44,6 +44,8 @@ const IGNORES_ERRORS: u8 = 2;
 const REVERSES: u8 = 3;
 const NEEDS_SECOND_FILE: u8 = 4;
 const COMPARES_NOTHING: u8 = 5;
+const DROPS_AFTER_ERROR: u8 = 6;
+const HAS_NO_FLUSH: u8 = 7;
 
 /// The test of a list that a flush writes to a new file.
 struct Test<const BUG: u8>;
@@ -66,6 +68,7 @@ impl<const BUG: u8> StateMachineTest for Test<BUG> {
 
     fn apply(mut list: Vec<u8>, _: &Vec<u8>, transition: Transition) -> Vec<u8> {
         match transition {
+            Transition::Push(_) if BUG == DROPS_AFTER_ERROR && fs::write("log", "1").is_err() => {}
             Transition::Push(value) => list.push(value),
             Transition::Flush if BUG == IGNORES_ERRORS => _ = write_list(&list, true),
             Transition::Flush => write_list(&list, BUG != NEVER_SYNCS).expect("it can be written"),
@@ -95,7 +98,7 @@ impl<const BUG: u8> CrashTest for Test<BUG> {
     }
 
     fn is_flush(transition: &Transition) -> bool {
-        matches!(transition, Transition::Flush)
+        BUG != HAS_NO_FLUSH && matches!(transition, Transition::Flush)
     }
 }
 
@@ -133,4 +136,14 @@ fn a_fault_can_hit_the_creation_of_a_store() {
 #[test]
 fn a_comparison_that_accepts_everything_gives_no_false_alarm() {
     assert_search::<COMPARES_NOTHING>(Unknown, "`assert_holds` accepted different states");
+}
+
+#[test]
+fn a_disk_error_excuses_no_wrong_data() {
+    assert_search::<DROPS_AFTER_ERROR>(Fail, "assertion `left == right` failed");
+}
+
+#[test]
+fn there_is_no_pass_without_a_flush() {
+    assert_search::<HAS_NO_FLUSH>(Unknown, "no node went down after a successful flush");
 }

@@ -132,8 +132,13 @@ impl<M: Responses> Spec for Concurrent<M> {
     }
 
     fn apply(ModelState { state, awaits_case }: &mut Self::State, op: &Self::Op) -> Self::Ret {
-        if let Some(seed) = op.case.filter(|_| std::mem::take(awaits_case)) {
-            *state = Transitions::<M>::initial_state(seed);
+        if let Some(seed) = op.case.filter(|_| *awaits_case) {
+            let initial = Transitions::<M>::initial_state(seed);
+            if M::is_read(op) {
+                // The checkers rely on a read leaving the state as it is.
+                return Self::apply(&mut ModelState { state: initial, awaits_case: false }, op);
+            }
+            (*state, *awaits_case) = (initial, false);
         }
         if !M::preconditions(state, op) {
             return Reply::Rejected;
