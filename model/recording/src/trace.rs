@@ -111,6 +111,9 @@ pub struct Remarks {
     /// Whether the services have forgotten their data; see `RunOptions::forgets_data`.
     #[doc(hidden)]
     pub has_forgotten_data: bool,
+    /// Whether a process has crashed, or has written a fatal line or report where real time does not see it.
+    #[doc(hidden)]
+    pub has_unprinted_defect: bool,
     /// Reasons why the run cannot count as a pass. A failure still counts.
     pub doubts: Vec<String>,
     /// A failure that the runner saw itself, such as an exit that no step caused.

@@ -651,6 +651,7 @@ impl SystemHarness {
             trace.remarks.logs = self.nodes().zip(logs).collect();
         }
         if let Some(defect) = self.first_defect(trace.ended.time) {
+            trace.remarks.has_unprinted_defect = self.observations.has_unprinted_defect.get();
             let found = trace.remarks.violation.get_or_insert_with(|| defect.clone());
             if found.failure != defect.failure {
                 found.explanation += &format!("\nIn the same run, {}", defect.explanation);

@@ -111,6 +111,8 @@ pub(super) struct Observations {
     pub redirected_logs: RefCell<BTreeSet<NodeId>>,
     /// The first defect that is a failure.
     pub first_defect: std::cell::OnceCell<Violation>,
+    /// See `Remarks::has_unprinted_defect`.
+    pub has_unprinted_defect: std::cell::Cell<bool>,
     /// The processes that have ended with an error but without a failure, until the harness has judged them.
     pub error_exits: RefCell<Vec<(NodeId, LifeStage, ErrorExit)>>,
     pub abnormal_ends: RefCell<AbnormalEnds>,

@@ -47,6 +47,7 @@ const REQUESTS_MAX: usize = 12;
 /// The start of the entry for a sanitizer, and the entry with which earlier releases named any.
 const BUILD: &str = "a build with ";
 const SANITIZER: &str = "a build with a sanitizer";
+const CONTACT: &str = "a request of the test that failed";
 const EFFECT: &str = "a request that makes a service write a file or call another service";
 
 /// Pairs of a property and a stronger one, which every run that breaks the first breaks too.
@@ -78,6 +79,12 @@ pub(crate) fn unfinished_check(saved: &Failure, trace: &Trace<AnyNode>) -> Optio
     }
     let skipped = failed_test.filter(|_| commands().all(|(_, entry)| entry.completed == 0));
     skipped.map(|name| format!("the test {name}, which had failed, did not run"))
+}
+
+/// Whether the test command that has found a failure reaches any service in a run.
+fn has_contact(failure: &Failure, trace: &Trace<AnyNode>) -> bool {
+    let mut tests = trace.remarks.account.of(Topic::Reach);
+    tests.any(|(name, it)| failed_command(failure) == Some(name) && it.skipped < it.tried)
 }
 
 /// A kind of request without its service, since that can be renamed.
@@ -178,6 +185,7 @@ pub(crate) fn evidence_comments(
     let finder = finder.map(|property| format!("# {FOUND_BY} {}\n", property.name()));
     let effect = trace.remarks.own_checks.has_early_effect.then(|| EFFECT.to_owned());
     let requests = required_successes(schedule, trace).into_iter().take(REQUESTS_MAX).chain(effect);
+    let requests = requests.chain(has_contact(failure, trace).then(|| CONTACT.to_owned()));
     let requests = requests.chain(rejections(failure, trace).into_iter().take(REQUESTS_MAX));
     let needs = inputs(subject, failure, trace).into_iter().chain(requests);
     let needs = needs.map(|input| format!("# {NEEDS}  {input}\n"));
@@ -227,7 +235,9 @@ pub(crate) fn missing_check(
     let account = run_account(trace);
     let rejection = || fields(&saved.text, NEEDS).find(|it| has_other_errors(it, &account));
     let input = missing_input(subject, (saved, failure), trace);
-    if let Some(input) = input.as_deref().or_else(rejection) {
+    let contact =
+        || fields(&saved.text, NEEDS).find(|it| *it == CONTACT && !has_contact(failure, trace));
+    if let Some(input) = input.as_deref().or_else(rejection).or_else(contact) {
         return Some(format!("it failed `{failure}`, and this run lacks {input}"));
     }
     let (name, entry) = account.of(Topic::Action).find(|(name, entry)| {
@@ -245,7 +255,10 @@ pub(crate) fn refute_fix(
 ) -> Option<String> {
     let failure = saved.failure.as_ref()?;
     let reason = remaining_symptom(failure, trace).or_else(|| match saved.has_digests() {
-        true => unchanged_system(saved.digests()?, subject.digests()?),
+        true => {
+            let is_same_run = saved.digest == Some(trace.digest);
+            unchanged_system(saved.digests()?, subject.digests()?, is_same_run)
+        }
         false => changed_only_tests(subject, saved),
     })?;
     Some(format!("it failed `{failure}`, and {reason}"))
@@ -273,7 +286,12 @@ pub(crate) fn remaining_symptom(failure: &Failure, trace: &Trace<AnyNode>) -> Op
     has_ended.then(|| "a process still ends in that way, although the run tolerates it".to_owned())
 }
 
-fn unchanged_system(saved: SystemDigests, now: SystemDigests) -> Option<String> {
+fn unchanged_system(saved: SystemDigests, now: SystemDigests, is_same_run: bool) -> Option<String> {
+    if saved.system != now.system {
+        let text = "its checks have changed, but the system behaves as it did then. Try the earlier checks; if they \
+                    were wrong, delete the file";
+        return (is_same_run && saved.checks != now.checks).then(|| text.to_owned());
+    }
     let change = match saved.checks == now.checks {
         true => "no known file or key of the system or of its checks has changed",
         false => {
@@ -281,7 +299,7 @@ fn unchanged_system(saved: SystemDigests, now: SystemDigests) -> Option<String> 
         }
     };
     let advice = "If your fix is in a file that Schism does not see, delete the comment `# system`";
-    (saved.system == now.system).then(|| format!("{change}. {advice}"))
+    Some(format!("{change}. {advice}"))
 }
 
 /// The test commands of a file of an earlier release that have changed, and whether all other programs are the same.

@@ -10,7 +10,7 @@ use crate::engine::trials::cases::{
     fits_cases, generate_schedule, set_up_seed, settle_of_cases, with_set_up_of,
 };
 use schism_core::campaign::is_cancelled;
-use schism_core::fault::Fault;
+use schism_core::fault::{Fault, TestKind};
 use schism_core::schedule::{Action, Schedule, Step, When};
 use schism_core::warning::{Warning, WarningKind, WarningLevel};
 use schism_history::history::Outcome;
@@ -78,12 +78,22 @@ fn run_until_noticed(
     subject.print_phase(&engine.settings, "control", "the services forget their data");
     for number in 0..count {
         let schedule = control_schedule(engine, parts, seed, number);
-        let run = subject.watch_trial(&engine.settings, || subject.run_and_judge(&schedule));
-        let (result, reason) = match run {
+        let run = |schedule: &Schedule<AnyOp>| match subject
+            .watch_trial(&engine.settings, || subject.run_and_judge(schedule))
+        {
             Ok(_) if is_cancelled() => (ControlResult::Undecided, "the time ran out".to_owned()),
-            Ok((trace, verdict)) => judge_control(&subject, (&schedule, &trace), verdict, account),
+            Ok((trace, verdict)) => judge_control(&subject, (schedule, &trace), verdict, account),
             Err(error) => (ControlResult::Undecided, error.to_string()),
         };
+        let (mut result, mut reason) = run(&schedule);
+        // A test can also fail because of the restart alone.
+        if result == ControlResult::Noticed
+            && parts.lacks_client
+            && run(&without_requests(&schedule)) == (result, reason.clone())
+        {
+            result = ControlResult::Undecided;
+            reason = format!("it fails `{reason}` even if there is no data to forget");
+        }
         account.add_control(result, reason);
         // A system that cannot recover from this would take long to show that again.
         if result != ControlResult::Unnoticed {
@@ -123,6 +133,17 @@ fn control_schedule(
         let_tests_end(&mut schedule);
     }
     schedule
+}
+
+fn without_requests(schedule: &Schedule<AnyOp>) -> Schedule<AnyOp> {
+    let mut idle = schedule.clone();
+    idle.steps.retain(|step| match &step.action {
+        Action::Fault(Fault::Run { command, .. }) => {
+            !TestKind::of(command).is_some_and(TestKind::is_driver)
+        }
+        _ => true,
+    });
+    idle
 }
 
 /// Whether a failure comes from a check of the data, and not from a service that cannot go on without its files.

@@ -217,6 +217,7 @@ fn is_hidden_in_real_time(failure: &Failure, trace: &Trace<AnyNode>) -> bool {
         .iter()
         .filter(|kind| !matches!(kind, Exception | HiddenCrash | ForcedStop));
     failure.property == ASSERTION_PROPERTY
+        || trace.remarks.has_unprinted_defect
         || simulated.any(|kind| kind.property() == failure.property)
         || failure.property == "reference" && are_exact(&trace.facts)
 }

@@ -68,6 +68,31 @@ fn every_output_says_whether_the_checks_noticed_a_control_case() {
     }
 }
 
+#[test]
+#[ignore = "needs python3"]
+fn a_test_that_fails_after_any_restart_has_noticed_no_loss() {
+    let check = ". ${0%/*}/../lib.sh; ! call api 'GET /a' | grep -q rebooted";
+    // It stores nothing. Only a reboot removes a temporary file.
+    let store = "import os\nsave = len
+if not os.path.exists('installed'): open('installed', 'w'), open('/tmp/up', 'w')
+load = lambda: '' if os.path.exists('/tmp/up') else 'rebooted'";
+    let target = service(&["api"], store, check);
+    let json = target.check("--cases 10", 0, "even if there is no data to forget");
+    assert_eq!(json["control"]["result"], "unknown");
+}
+
+#[test]
+fn a_failure_that_real_time_would_miss_is_no_reason_for_real_time() {
+    for (node, text) in [
+        ("sh -c 'kill -SEGV $$'; exec sleep 9999", "a process crashes"),
+        ("(echo BUG) >out.log; exec sleep 9999", "a fatal line is logged"),
+    ] {
+        let keys = "nodes = 1\nstart = '{here}/node'\nready = 'true'\nfatal-log = ['^BUG']\ntests = 'tests'";
+        let target = Target::new(keys, &[("node", node), ("tests/finally_wait", "sleep 1")]);
+        target.expect("check my.toml --cases 2 --seed 1 --no-save --shrink-seconds 1ms", 1, text);
+    }
+}
+
 /// Saves the loss after a crash of a role as `bug.schedule`.
 fn save_loss(target: &Target, (nodes, role): (usize, &str)) {
     let steps = format!(
@@ -85,6 +110,10 @@ fn only_a_change_of_the_system_is_a_fix() {
     let replay = "replay bug.schedule --target my.toml --no-neighbours";
     target.write("lib.sh", &format!("{HELPER}\ncase $0 in *listed) exit 0 ;; esac"));
     target.expect(replay, 3, "only its checks have changed, not the system");
+    target.write("api.py", &format!("{SERVICE}# edited"));
+    target.expect(replay, 3, "this run lacks a request of the test that failed");
+    target.write("lib.sh", &format!("{HELPER}\ngrep() {{ command grep \"$@\" || true; }}"));
+    target.expect(replay, 3, "its checks have changed, but the system behaves as it did then");
     // No command names this module.
     target.write("storage/store.py", ON_DISK);
     target.write("lib.sh", &format!("{HELPER} # edited"));

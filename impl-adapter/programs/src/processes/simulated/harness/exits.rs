@@ -139,6 +139,9 @@ impl SystemHarness {
     fn keep_defect(&self, node: NodeId, mut defect: Defect, at: Time) {
         let system = &self.system.system;
         system.secrets().hide_in_message(&mut defect.cause);
+        if defect.is_crash() || defect.is_from_file {
+            self.observations.has_unprinted_defect.set(true);
+        }
         let text = describe_defect(system.name_of(node), &defect);
         self.observations.first_defect.get_or_init(|| defect.violation(node, at, text));
     }
