@@ -169,7 +169,8 @@ fn most_focused_cases_have_a_fault_that_needs_no_messages() {
     let cases = cases(CaseStyle::Focused(FOCUS), "partitions delays overtaking", [10, 2, 1]);
     let has_partition =
         |case: &&Schedule<Op>| faults(case).any(|it| it.kind() == Some(FaultKind::Partitions));
-    assert!(cases.iter().filter(has_partition).count() >= 150);
+    let count = cases.iter().filter(has_partition).count();
+    assert!(2 * count > cases.len(), "{count}");
 }
 
 /// Like [`Declared`], in virtual time.

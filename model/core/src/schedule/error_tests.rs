@@ -144,7 +144,7 @@ pub(super) const ERRORS: &[(&str, &str)] = &[
          wobble, jitter, freeze, ring, bridge, flap, double, swap, corrupt, lose, latency, \
          congest, by-hand, let-go, next, deliver, repeat, fire, synced, give-up, expect, \
          load, mend, backup, clear, echo, reset, stall, pad, run, upgrade, downgrade, act, undo, contact, \
-         revive, form, wake, intercept",
+         revive, form, skip-setup-write, wake, intercept",
     ),
     (
         "nodes 3\n@0ms lose 4 in 3 n1 -> n2 for 1s",
@@ -285,5 +285,5 @@ fn long_words_are_shortened_in_errors() {
     let text = format!("nodes 3\n@0ms {}", "x".repeat(1_000_000));
     let error = text.parse::<Steps>().map_err(|error| error.to_string());
     let start = format!("line 2, column 6: unknown step `{}…`: expected one of", "x".repeat(40));
-    assert!(error.is_err_and(|error| error.starts_with(&start) && error.len() < 580));
+    assert!(error.is_err_and(|error| error.starts_with(&start) && error.len() < 600));
 }

@@ -435,10 +435,10 @@ fn the_page_lists_the_claim_that_each_step_needs() {
     // Backups, `pad` and steps that end a fault need no claim, and what `disk` needs depends on the fault. Manual
     // steps need none, except `lose` and `repeat`, and neither do the steps of scenarios or `run`. Changes of
     // versions, actions, `contact`, `revive`, `form` and `reset`
-    // have words of their own. `wake` needs none, and `intercept` that of its fault.
+    // have words of their own. `wake` and `skip-setup-write` need none, and `intercept` that of its fault.
     assert_eq!(
         steps,
-        ACTIONS.len() - 9 - 7 - 2 - 3 - 6 - 2,
+        ACTIONS.len() - 9 - 7 - 2 - 3 - 6 - 3,
         "all steps that begin a fault, except disk"
     );
 }

@@ -172,7 +172,8 @@ fn a_mark_of_format_7_hides_its_name_after_any_fault() {
     let mark =
         "# known-failure reported\n# fails  no panic: a node ends by itself, after `fatal: locked`
 # format 7\n# time   virtual\nnodes 1 quiet survives stops; @100ms stop n1";
-    let search = format!("{SEARCH} --cases 6 --nemesis crashes");
+    // A pass needs a case without a crash.
+    let search = format!("{SEARCH} --cases 20 --nemesis crashes");
     for (format, code, expected) in
         [("format 7", 0, "reported"), ("format 8", 1, "it needs `stops`")]
     {

@@ -138,8 +138,8 @@ fn a_crash_after_the_sync_of_a_new_file_follows_the_sync_of_its_name() {
 fn a_search_aims_at_a_directory_only_if_the_program_syncs_one() {
     let has_point = |changes: &[Operation]| {
         let points = run(changes, (LATEST, "heal"), None).remarks.injection_points;
-        let sync = r#"Disk { call: Syncs, file: Some(".") }"#;
-        points.iter().any(|point| format!("{:?}", point.effect) == sync)
+        let sync = r#"Disk { call: Syncs, file: Some("."),"#;
+        points.iter().any(|point| format!("{:?}", point.effect).starts_with(sync))
     };
     assert!(!has_point(&[create("a", 1), write(0, b"x"), SYNC_FILE]));
     assert!(has_point(&[create("a", 1), write(0, b"x"), SYNC_FILE, SYNC_DIRECTORY]));
