@@ -186,7 +186,7 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
     pub fn new(survey: &Survey<'_, Op>, start: Progress) -> Enumeration<Op> {
         let mut cluster = describe(survey);
         let runs = make_base_runs(survey, &mut cluster);
-        let (singles, points) = list_singles(&cluster, &runs, survey.may_add_requests);
+        let (singles, points) = list_singles(&cluster, &runs);
         let mut all = Enumeration {
             final_commands: survey.parts.commands(TestKind::is_final),
             has_drivers: !survey.parts.commands(TestKind::is_driver).is_empty(),
@@ -565,6 +565,7 @@ fn describe<Op>(survey: &Survey<'_, Op>) -> Cluster<Op> {
         answers_all_requests: source.style != CaseStyle::Varied,
         has_sticky_clients: survey.has_sticky_clients,
         has_kernel: source.has_kernel,
+        may_add_requests: survey.may_add_requests,
         has_locks: scales.threads.is_some_and(|it| it.has_locks) && !survey.parts.lacks_client,
         availability: survey.availability.clone(),
         can_apply: source.can_apply,
@@ -577,11 +578,7 @@ fn describe<Op>(survey: &Survey<'_, Op>) -> Cluster<Op> {
 }
 
 /// Level 1 in its order, and the number of points that have a fault.
-fn list_singles<Op>(
-    cluster: &Cluster<Op>,
-    runs: &BaseRuns<Op>,
-    may_add_requests: bool,
-) -> (Vec<Injection>, u64) {
+fn list_singles<Op>(cluster: &Cluster<Op>, runs: &BaseRuns<Op>) -> (Vec<Injection>, u64) {
     let outsider = cluster.nodes().find(|it| !cluster.is_member(*it)).map(Target::Node);
     let nodes = cluster.representatives.iter().chain(&outsider);
     let mut tables: Vec<Vec<Injection>> =
@@ -604,7 +601,7 @@ fn list_singles<Op>(
         {
             table.extend(table.iter().find_map(|it| it.overtaken(caller)));
         }
-        if may_add_requests && cluster.has_kernel {
+        if cluster.may_add_requests && cluster.has_kernel {
             table.extend(leave_unanswered(cluster, runs, point, &mut callers));
         }
         tables.push(table);

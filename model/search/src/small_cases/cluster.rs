@@ -26,6 +26,8 @@ pub(super) struct Cluster<Op> {
     pub answers_all_requests: bool,
     pub has_sticky_clients: bool,
     pub has_kernel: bool,
+    /// See [`Survey::may_add_requests`](super::Survey::may_add_requests).
+    pub may_add_requests: bool,
     /// Whether threads can be delayed at their locks, and clients can send requests meanwhile.
     pub has_locks: bool,
     pub availability: Option<Availability>,

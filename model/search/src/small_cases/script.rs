@@ -38,6 +38,8 @@ pub(super) struct Script<'a, Op> {
     unrelated: std::slice::Iter<'a, Work<Op>>,
     /// The writes that a fault has met, each as the read that shows it, with its client and its node.
     own_reads: Vec<(Work<Op>, u32, Target)>,
+    /// The number of requests that do not count against the limit of a case.
+    extra_requests: u32,
 }
 
 impl<'a, Op: Clone> Script<'a, Op> {
@@ -53,6 +55,7 @@ impl<'a, Op: Clone> Script<'a, Op> {
             conflicts,
             unrelated,
             own_reads: Vec::new(),
+            extra_requests: 0,
         }
     }
 
@@ -294,6 +297,19 @@ impl<'a, Op: Clone> Script<'a, Op> {
                 self.own_reads.push((Work::Request(read), client, to));
             }
         }
+        // A real outage meets many requests, and callers count their failures. Reads overwrite no evidence.
+        let is_outage = fault.span == Span::Long && fault.is_down();
+        let cluster = self.cluster;
+        if is_outage
+            && cluster.has_kernel
+            && cluster.may_add_requests
+            && !cluster.serves(&fault.victim)
+            && !self.has_commands()
+        {
+            let reads = Vec::from_iter(self.base.workload.read.iter().cycle().take(CROWD));
+            self.send_crowd(&reads);
+            self.extra_requests += reads.len() as u32;
+        }
     }
 
     /// Reads and overwrites a value while the node that forwarded it still waits for the reply. Only then can a later
@@ -464,8 +480,8 @@ impl<'a, Op: Clone> Script<'a, Op> {
         });
         // Only a base with many writes may exceed the usual number.
         let later = if in_base > 2 { LATER_REQUESTS } else { 0 };
-        let Some(work) = work.filter(|_| requests < (in_base + later).max(*shape.operations.end()))
-        else {
+        let limit = (in_base + later).max(*shape.operations.end()) + self.extra_requests;
+        let Some(work) = work.filter(|_| requests < limit) else {
             return false;
         };
         let own = node_of(&to).filter(|_| self.cluster.focus.routing == Routing::OwnNode);

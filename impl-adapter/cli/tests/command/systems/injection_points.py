@@ -18,10 +18,10 @@ def load(name: str) -> None:
     with open(name) as file:
         for line in file:
             if line.endswith("\n"):
-                key, value = line.split()
+                key, value = line.split()[-2:]
                 values[key] = value
                 changed.update([key] if name == "journal" else [])
-            elif "two-writes" in bugs or ("long-record" in bugs and line.strip()):
+            elif "strict" in bugs and line.strip():
                 sys.exit("a record has no value")
 
 
@@ -29,8 +29,11 @@ def store(key: str, value: str) -> None:
     parts = [f"{key} ", f"{value}\n"] if "two-writes" in bugs else [f"{key} {value}\n"]
     if "long-record" in bugs:
         parts = [" "] * 12 + [f"{key} ", f"{value}\n"] + [" "] * 12
+    size = os.fstat(journal).st_size
     for part in parts:
-        os.write(journal, part.encode())
+        if os.write(journal, part.encode()) < len(part):
+            os.ftruncate(journal, size)
+            raise OSError("the write was cut short")
     values[key] = value
     changed.add(key)
 

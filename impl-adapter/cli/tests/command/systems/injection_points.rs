@@ -31,9 +31,9 @@ fn find(buggy: &Target, fixed: &Target, cases: u32, failure: &str) -> String {
 #[ignore = "needs /usr/bin/python3"]
 fn a_crash_hits_the_second_write_of_an_instant_and_work_that_runs_every_ten_seconds() {
     let store = |bugs| target("crashes", bugs, None);
-    let steps = find(&store("two-writes"), &store(""), 30, "ends by itself");
+    let steps = find(&store("two-writes strict"), &store("two-writes"), 30, "ends by itself");
     assert!(steps.contains("before it writes journal for the 2nd time"), "{steps}");
-    let steps = find(&store("long-record"), &store(""), 150, "ends by itself");
+    let steps = find(&store("long-record strict"), &store("long-record"), 150, "ends by itself");
     assert!(steps.contains("writes journal for the 1"), "{steps}");
     find(&store("periodic empties-first"), &store("periodic"), 40, "lost acknowledged write");
 }

@@ -27,6 +27,8 @@ use std::time::Duration;
 
 /// This number of branches in a row stay near the place of the first one, if that is deep.
 const NEAR_BRANCHES: u64 = 3;
+/// If `--cases` leaves little room beside the single faults, they get only as much as all other sources together.
+const SHARE_MAX_IF_SHORT: u64 = 8;
 
 /// A case that a worker has taken. Some take long to generate, so the worker does that without holding a lock.
 pub(super) enum Planned {
@@ -181,6 +183,7 @@ impl Guide {
         let has_faults = *shape.faults.end() > 0 && shape.claim.kinds().next().is_some();
         let has_free_sizes = *limits == Limits::default();
         let holds_elections = measured_timeouts(engine).failover.is_some();
+        let is_short = context.slots.mix.in_a_row == 1;
         Source::ALL.map(|source| {
             let has_case = match source {
                 Source::Small => {
@@ -194,7 +197,8 @@ impl Guide {
                     has_faults && (!feedback.places.is_empty() || !self.unwatched.is_empty())
                 }
             };
-            u64::from(has_case) * source.share(self.is_in_first_level(context), holds_elections)
+            let share = source.share(self.is_in_first_level(context), holds_elections);
+            u64::from(has_case) * if is_short { share.min(SHARE_MAX_IF_SHORT) } else { share }
         })
     }
 
