@@ -183,10 +183,19 @@ impl Selection {
         if let Some(check) = calls.iter().rposition(|call| blames_test && call.test.is_some()) {
             selection.add_tests(calls, check);
         }
+        selection.keep_shown_repeats();
         selection
-            .repeats
-            .retain(|repeat, first| [repeat, first].iter().all(|it| selection.calls.contains(it)));
-        selection
+    }
+
+    /// Keeps all attempts of each request that is chosen twice, so that a report can count them, and chooses the second.
+    fn keep_shown_repeats(&mut self) {
+        let is_shown = |pair: &(&usize, &usize)| {
+            [pair.0, pair.1].map(|it| self.calls.contains(it)) == [true; 2]
+        };
+        let mut firsts = BTreeSet::from_iter(self.repeats.iter().filter(is_shown).map(|it| *it.1));
+        self.repeats.retain(|_, first| firsts.contains(first));
+        let seconds = self.repeats.iter().filter(|(_, first)| firsts.remove(first));
+        self.calls.extend(seconds.map(|(repeat, _)| *repeat));
     }
 
     /// Adds these interrupted calls, and their causes.

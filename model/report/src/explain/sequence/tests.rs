@@ -50,6 +50,17 @@ fn a_repetition_before_all_faults_is_no_finding() {
 }
 
 #[test]
+fn each_attempt_of_a_request_is_counted() {
+    let mut calls = [60, 70, 80].map(|ms| call(ms, "POST /pay", "now"));
+    for lost in &mut calls[..2] {
+        let response = lost.response.as_mut().expect("it has one");
+        (response.arrived, response.is_dropped) = (None, true);
+    }
+    let findings = diagram(calls.to_vec(), "").expect("a response is lost").findings;
+    assert!(findings.concat().contains("3 times, and n2 got it 3 times"), "{findings:?}");
+}
+
+#[test]
 fn a_write_with_the_id_has_priority_over_a_read() {
     let calls = vec![call(10, "POST /orders", "47110"), call(20, "GET /orders", "47110")];
     let rows = diagram(calls, "47110 is missing").expect("it has an id").rows;
