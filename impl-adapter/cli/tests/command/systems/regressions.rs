@@ -122,7 +122,9 @@ fn a_fix_needs_the_result_of_the_test_that_failed() {
         (PLAIN, 200, PLAIN, 0, "passes now"),
         (PLAIN, 403, PLAIN, 3, "lacks a success or the status 404 for `GET /orders/*`"),
         (PLAIN, 404, "[ $status != 404 ] || true", 3, "only its checks have changed"),
-        (TAP, 200, &format!("{TAP} # edited"), 0, "passes now"),
+        (TAP, 200, TAP, 0, "passes now"),
+        // The trace has only the sizes of responses.
+        (TAP, 200, &format!("{TAP} # edited"), 3, "the pass may be due to them"),
         (TAP, 404, "echo 'ok 1 - kept # SKIP'", 3, lacks_result),
         (TAP, 404, "echo 'not ok 1 - kept'", 3, lacks_result),
     ] {

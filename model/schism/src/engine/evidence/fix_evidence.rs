@@ -288,8 +288,8 @@ pub(crate) fn remaining_symptom(failure: &Failure, trace: &Trace<AnyNode>) -> Op
 
 fn unchanged_system(saved: SystemDigests, now: SystemDigests, is_same_run: bool) -> Option<String> {
     if saved.system != now.system {
-        let text = "its checks have changed, but the system behaves as it did then. Try the earlier checks; if they \
-                    were wrong, delete the file";
+        let text = "its checks have changed too, and the run has the same trace, so the pass may be due to them. If the \
+                    earlier checks also pass, delete the comment `# system`";
         return (is_same_run && saved.checks != now.checks).then(|| text.to_owned());
     }
     let change = match saved.checks == now.checks {

@@ -109,11 +109,11 @@ fn only_a_change_of_the_system_is_a_fix() {
     save_loss(&target, (1, "api"));
     let replay = "replay bug.schedule --target my.toml --no-neighbours";
     target.write("lib.sh", &format!("{HELPER}\ncase $0 in *listed) exit 0 ;; esac"));
-    target.expect(replay, 3, "only its checks have changed, not the system");
-    target.write("api.py", &format!("{SERVICE}# edited"));
     target.expect(replay, 3, "this run lacks a request of the test that failed");
     target.write("lib.sh", &format!("{HELPER}\ngrep() {{ command grep \"$@\" || true; }}"));
-    target.expect(replay, 3, "its checks have changed, but the system behaves as it did then");
+    target.expect(replay, 3, "only its checks have changed, not the system");
+    target.write("api.py", &format!("{SERVICE}# edited"));
+    target.expect(replay, 3, "the run has the same trace, so the pass may be due to them");
     // No command names this module.
     target.write("storage/store.py", ON_DISK);
     target.write("lib.sh", &format!("{HELPER} # edited"));
@@ -128,9 +128,8 @@ fn a_mark_covers_only_the_faults_of_its_role() {
     let saved = std::fs::read_to_string(target.0.path().join("bug.schedule")).expect("it exists");
     let search = "check my.toml --cases 12 --seed 1 --jobs 1 --save marks --shrink-seconds 1";
     let earlier = saved.replace("# format 9", "# format 8").replace("# checks", "#");
-    // With the earlier mark, the known failure ends each case.
     for (mark, code, text) in [
-        (earlier, 3, "it also occurred without `crashes` (billing), so that may be another bug"),
+        (earlier, 0, "it also occurred without `crashes` (billing), so that may be another bug"),
         (saved, 1, "it needs `crashes` (billing), and this run has `crashes` (desk)"),
     ] {
         target
