@@ -142,9 +142,15 @@ impl<S: Spec> BufferedHistory<'_, S> {
             buffer: Vec::new(),
             only_part: None,
         };
-        let mut search = Search { events, step, known: BTreeMap::new(), budget, is_in_order: true };
-        if search.can_complete(start.clone()) == Some(true) {
-            return Some(true);
+        let known = BTreeMap::new();
+        let mut search =
+            Search { events, step, known, budget, is_in_order: true, keeps_survivors: true };
+        // Most histories have a simple explanation, which a narrower search finds much sooner.
+        for keeps_survivors in [true, false] {
+            search = Search { known: BTreeMap::new(), budget, keeps_survivors, ..search };
+            if search.can_complete(start.clone()) == Some(true) {
+                return Some(true);
+            }
         }
         Search { known: BTreeMap::new(), budget, is_in_order: false, ..search }.can_complete(start)
     }
@@ -310,6 +316,8 @@ struct Search<'a> {
     budget: u64,
     /// Whether operations take effect only in the order of their invocations.
     is_in_order: bool,
+    /// Whether a change that has survived one crash survives all later ones.
+    keeps_survivors: bool,
 }
 
 impl Search<'_> {
@@ -388,7 +396,8 @@ impl Search<'_> {
                     (1..all).chain((all > 0).then_some(0)).chain((!is_optional).then_some(all));
                 let undo =
                     |length| Prefix { buffer: prefix.buffer[..length].to_vec(), ..next.clone() };
-                extensions.extend(lengths.map(|length| (undo(length), true)));
+                let settle = |it: Prefix| if self.keeps_survivors { it.flush() } else { it };
+                extensions.extend(lengths.map(|length| (settle(undo(length)), true)));
                 continue;
             }
             let operation =

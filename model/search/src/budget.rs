@@ -187,8 +187,11 @@ mod tests {
         let work = |millis: u64| {
             let costs = [millis / 10, millis, 0, 0, 0];
             let [small, walks, ..] = counts(Budget::new(false), [1, 3, 0, 0, 0], costs, None);
-            (small * costs[0] + walks * costs[1]).div_ceil(1_000)
+            small * costs[0] + walks * costs[1]
         };
-        assert_eq!([100, 700, 800, 1_000, 2_000].map(work), [60, 60, 64, 80, 160]);
+        for (millis, seconds) in [(100, 60), (700, 60), (800, 64), (1_000, 80), (2_000, 160)] {
+            // A search cannot end within a case.
+            assert!(work(millis).abs_diff(seconds * 1_000) <= millis, "{millis}: {}", work(millis));
+        }
     }
 }
