@@ -85,7 +85,7 @@ load = lambda: '' if os.path.exists('/tmp/up') else 'rebooted'";
 fn a_failure_that_real_time_would_miss_is_no_reason_for_real_time() {
     for (node, text) in [
         ("sh -c 'kill -SEGV $$'; exec sleep 9999", "a process crashes"),
-        ("(echo BUG) >out.log; exec sleep 9999", "a fatal line is logged"),
+        ("exec 2>out.log; echo BUG >&2; exec sleep 9999", "a fatal line is logged"),
     ] {
         let keys = "nodes = 1\nstart = '{here}/node'\nready = 'true'\nfatal-log = ['^BUG']\ntests = 'tests'";
         let target = Target::new(keys, &[("node", node), ("tests/finally_wait", "sleep 1")]);
