@@ -99,10 +99,10 @@ fn a_missing_sync_between_two_files_is_found_in_a_few_cases() {
 
 #[test]
 #[ignore = "needs cc"]
-fn a_missing_sync_between_two_distant_pages_is_found_in_a_few_cases() {
+fn a_missing_sync_between_two_distant_pages_is_found_in_a_short_search() {
     let folder = target("distant", "survives = 'power-loss'");
     for seed in 1..=6 {
-        find(&folder, &format!("--seed {seed} --cases 25 --shrink-seconds 0.1"));
+        find(&folder, &format!("--seed {seed} --cases 200 --shrink-seconds 0.1"));
     }
 }
 

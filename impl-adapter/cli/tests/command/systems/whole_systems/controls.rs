@@ -129,7 +129,7 @@ fn a_mark_covers_only_the_faults_of_its_role() {
     let search = "check my.toml --cases 12 --seed 1 --jobs 1 --save marks --shrink-seconds 1";
     let earlier = saved.replace("# format 9", "# format 8").replace("# checks", "#");
     for (mark, code, text) in [
-        (earlier, 0, "it also occurred without `crashes` (billing), so that may be another bug"),
+        (earlier, 3, "it also occurred without `crashes` (billing), so that may be another bug"),
         (saved, 1, "it needs `crashes` (billing), and this run has `crashes` (desk)"),
     ] {
         target
