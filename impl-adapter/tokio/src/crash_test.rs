@@ -37,9 +37,11 @@ pub type OpenResult<T> = Result<<T as StateMachineTest>::SystemUnderTest, Box<dy
 /// files, memory maps and threads. `schism docs crash-test-a-storage-crate` prints an example.
 ///
 /// Schism calls the test's own `apply` and `check_invariants` for each transition. They must panic if the store returns
-/// an error; after an injected disk error, that counts as a crash. A failed assertion in `check_invariants` never does.
+/// an error; after an injected disk error, that counts as a crash. A failed `assert_eq!` in `check_invariants`
+/// still fails the test, unless it shows an `Err`.
 ///
-/// After each crash, Schism opens the store again. It must then hold the state after some prefix of the transitions, which includes all up to the last flush.
+/// After each crash, Schism opens the store again. It must then hold the state after some prefix of the transitions,
+/// which includes all up to the last flush.
 ///
 /// The transitions must implement serde's `Serialize` and `Deserialize`, so that regression files can hold them.
 #[diagnostic::on_unimplemented(

@@ -491,7 +491,7 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
         }
         match member {
             Member::Revealed(index) => script.single(&revealed(index).1, false),
-            // Its run must repeat in the cases that add a fault at the points which it reveals.
+            // Later cases add a second fault to this run, so its commands must make the same choices.
             Member::Single(_) => {}
             _ => script.seed_commands(turn),
         }

@@ -60,7 +60,7 @@ impl<N: Node> HealedCluster<N> for Simulator<'_, N> {
     }
 
     fn probe_write(&self, unique: u64) -> Op<N> {
-        // Both changes came with the same format.
+        // This option marks schedules of format 8 and earlier, which also had another probe.
         if self.run_options().lacks_progress_rules {
             N::Spec::earlier_probe(unique)
         } else {
