@@ -38,7 +38,7 @@ pub type OpenResult<T> = Result<<T as StateMachineTest>::SystemUnderTest, Box<dy
 ///
 /// Schism calls the test's own `apply` and `check_invariants` for each transition. They must panic if the store returns
 /// an error; after an injected disk error, that counts as a crash. A failed `assert_eq!` in `check_invariants`
-/// still fails the test, unless it shows an `Err`.
+/// still fails the test, unless it shows an `Err`. A panic there with only a message of your own makes the case unknown.
 ///
 /// After each crash, Schism opens the store again. It must then hold the state after some prefix of the transitions,
 /// which includes all up to the last flush.

@@ -51,9 +51,35 @@ pub(crate) struct NodePanic {
     pub place: String,
     /// Whether the thread belongs to the test. No claim excuses its panic.
     pub is_in_test: bool,
-    /// Whether a store has returned wrong data instead of an error. No disk error excuses that.
-    pub shows_wrong_data: bool,
+    /// Whether the thread was comparing a store with its model.
+    pub is_in_comparison: bool,
     pub frames: Vec<i32>,
+}
+
+/// What a panic says about a store.
+pub(crate) enum PanicCause {
+    /// The store may have returned an error, which a disk error excuses.
+    Error,
+    WrongData,
+    /// A comparison has panicked with this message of the user, which could mean either.
+    Unclear(String),
+}
+
+impl NodePanic {
+    pub(crate) fn cause(&self) -> PanicCause {
+        let mut functions = self.frames.iter().flat_map(|frame| resolve(*frame));
+        if !self.is_in_comparison
+            || ["Err(", "`Err`", "is_ok()"].iter().any(|it| self.message.contains(it))
+        {
+            PanicCause::Error
+        } else if self.message.starts_with("assertion ") {
+            PanicCause::WrongData
+        } else if functions.any(|(name, _)| name.ends_with("result::unwrap_failed")) {
+            PanicCause::Error
+        } else {
+            PanicCause::Unclear(self.message.clone())
+        }
+    }
 }
 
 /// Makes this node report its failures to the test.
@@ -87,11 +113,6 @@ pub(crate) fn compare(code: impl FnOnce()) {
     IS_COMPARING.set(false);
 }
 
-/// Whether the standard library has written this message for an assertion that is not about a `Result`.
-fn is_failed_comparison(message: &str) -> bool {
-    message.starts_with("assertion ") && !message.contains("Err(") && !message.contains("is_ok()")
-}
-
 fn message_of(payload: &dyn std::any::Any) -> String {
     let text = payload.downcast_ref::<String>().map(String::as_str);
     let message = text.or_else(|| payload.downcast_ref::<&str>().copied());
@@ -106,10 +127,9 @@ fn report_panic(info: &PanicHookInfo<'_>) {
     let location = info.location().map_or_else(String::new, |place| {
         format!("{}:{}", place.file().rsplit('/').next().unwrap_or_default(), place.line())
     });
-    let message = message_of(info.payload());
     Notice::Panicked(NodePanic {
-        shows_wrong_data: IS_COMPARING.get() && is_failed_comparison(&message),
-        message,
+        is_in_comparison: IS_COMPARING.get(),
+        message: message_of(info.payload()),
         location,
         place: info.location().map_or_else(String::new, ToString::to_string),
         is_in_test: is_in_test(),

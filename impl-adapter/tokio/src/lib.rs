@@ -14,6 +14,7 @@
 mod crash_test;
 mod failures;
 mod faults;
+mod give_ups;
 mod host;
 mod journal;
 mod program;

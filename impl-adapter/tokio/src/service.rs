@@ -1,6 +1,7 @@
 //! Presents the process of a service to the simulator as a [`Node`].
 
-use crate::failures::{NodePanic, describe_frames};
+use crate::failures::{NodePanic, PanicCause, describe_frames};
+use crate::give_ups::{GiveUps, Life};
 use crate::journal::{BadRecovery, Journal};
 use crate::program::{Command, Notice, Start, decode, encode};
 use crate::{Message, Setup, Timer, View};
@@ -17,13 +18,14 @@ use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::panic::panic_any;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 /// One life of a node that runs a service.
 pub struct Service<S> {
     machine: NodeMachine,
     reports: Reports,
     serves_clients: bool,
+    _life: Life,
     spec: PhantomData<S>,
 }
 
@@ -34,17 +36,21 @@ struct Reports {
     /// For each location, the whole path and the frames of the last panic there.
     backtraces: BTreeMap<String, (String, Vec<i32>)>,
     bad_recovery: Option<BadRecovery>,
-    has_wrong_data: bool,
+    /// The cause of the last panic.
+    cause: Option<PanicCause>,
 }
 
 impl<S: Spec<Ret: DeserializeOwned>> Service<S> {
     pub(crate) fn boot(
         setup: &Setup,
-        unsupported: &Arc<OnceLock<String>>,
+        give_ups: &GiveUps,
         start: &dyn Fn(&Boot) -> Result<Machine, String>,
         io: &mut Io<Self>,
     ) -> Self {
         let id = io.id();
+        if id == NodeId(1) && io.incarnation() == 0 {
+            give_ups.begin_run();
+        }
         if let Some((_, delay)) = setup.late_starts.iter().rfind(|(node, _)| *node == id) {
             NodeMachine::postpone_first_start(*delay, io);
         }
@@ -58,7 +64,8 @@ impl<S: Spec<Ret: DeserializeOwned>> Service<S> {
             limits,
             ..Boot::default()
         };
-        let unsupported = Arc::clone(unsupported);
+        let life = give_ups.begin_life();
+        let unsupported = Arc::clone(&life.reason);
         let launch = Launch { boot, start, grace_period: setup.grace_period, unsupported };
         let mut service = Service {
             machine: NodeMachine::start(launch, io),
@@ -67,9 +74,10 @@ impl<S: Spec<Ret: DeserializeOwned>> Service<S> {
                 disturbances: Vec::new(),
                 backtraces: BTreeMap::new(),
                 bad_recovery: None,
-                has_wrong_data: false,
+                cause: None,
             },
             serves_clients: !setup.without_clients.contains(&id),
+            _life: life,
             spec: PhantomData,
         };
         let texts = setup.fatal_texts.clone();
@@ -115,15 +123,9 @@ impl<S: Spec<Ret: DeserializeOwned>> Program<Service<S>> for Reports {
             Notice::KnowsDisturbance(name) => self.disturbances.push(name),
             Notice::Progress(progress) => io.notes::<Journal>().apply(progress),
             Notice::BadRecovery(reason, _) => self.bad_recovery = Some(reason),
-            Notice::Panicked(NodePanic {
-                message,
-                location,
-                place,
-                frames,
-                shows_wrong_data,
-                ..
-            }) => {
-                self.has_wrong_data |= shows_wrong_data;
+            Notice::Panicked(panic) => {
+                self.cause = Some(panic.cause());
+                let NodePanic { message, location, place, frames, .. } = panic;
                 log(&format!("ERROR panicked at {place}: {message}"));
                 let text = format!("survived a panic at {place}: {message}");
                 let warning = Warning::new(WarningKind::Exception, io.id(), &location, text);
@@ -134,8 +136,15 @@ impl<S: Spec<Ret: DeserializeOwned>> Program<Service<S>> for Reports {
         Ok(())
     }
 
-    fn has_wrong_data(&self) -> bool {
-        self.has_wrong_data
+    fn accepts_excuse(&self) -> bool {
+        match &self.cause {
+            None | Some(PanicCause::Error) => true,
+            Some(PanicCause::WrongData) => false,
+            Some(PanicCause::Unclear(message)) => panic_any(Unreliable(format!(
+                "after a disk error, `check_invariants` panicked with `{message}`, which may mean wrong data or an \
+                 error; use `assert_eq!` for data, and `unwrap` or `expect` for errors"
+            ))),
+        }
     }
 
     fn find_panic(&self, step: &Step, may_survive: bool) -> Option<RemotePanic> {

@@ -1,6 +1,7 @@
 //! Builds a check from the two functions of a service, and holds the settings of its nodes.
 
 use crate::faults::fault_support;
+use crate::give_ups::GiveUps;
 use crate::host::number_of;
 use crate::{ClientError, Host, Service, program};
 use schism::NodeId;
@@ -9,7 +10,6 @@ use schism::spec::Spec;
 use schism_linux_kernel::{Boot, Machine};
 use serde::{Serialize, de::DeserializeOwned};
 use std::process::Termination;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// The number of cases if the user sets none. A small service needs about a minute for them.
@@ -173,8 +173,8 @@ impl Setup {
         let settle = SETTLE.max(self.grace_period.saturating_mul(2));
         // A node that keeps exiting shows only after several restarts.
         let settle = settle + self.restart_after.unwrap_or_default().saturating_mul(4);
-        let unsupported = Arc::default();
-        let mut check = schism::check(move |io| Service::boot(&self, &unsupported, &start, io));
+        let give_ups = GiveUps::default();
+        let mut check = schism::check(move |io| Service::boot(&self, &give_ups, &start, io));
         check.settings.suggest_cases(CASES);
         check.with_default_settle(settle).with_node_faults(fault_support).with_files().with_kernel()
     }

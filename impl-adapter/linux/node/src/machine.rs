@@ -57,9 +57,9 @@ pub trait Program<N: Node> {
         step.ending
     }
 
-    /// Whether the program ends because it has found wrong data, which a disk error does not excuse.
-    fn has_wrong_data(&self) -> bool {
-        false
+    /// Whether a disk error may excuse the end of the program. It may not if that has returned wrong data.
+    fn accepts_excuse(&self) -> bool {
+        true
     }
 
     /// The first panic of an event. If `may_survive` is set, the claim allows those of tasks.
@@ -448,7 +448,7 @@ impl NodeMachine {
         let exits: Vec<Output> = step.outputs.extract_if(.., is_exit).collect();
         self.handle_outputs(step.outputs, message, program, io);
         self.disk.end_event(due);
-        let excuse = self.disk.excuse(crash.as_ref(), io).filter(|_| !program.has_wrong_data());
+        let excuse = self.disk.excuse(crash.as_ref(), io).filter(|_| program.accepts_excuse());
         let is_excused = excuse.is_some();
         let may_crash = is_excused || self.faults.excuses_exit(io.monotonic_now());
         for output in exits.into_iter().filter(|_| !stops && !may_crash && report.is_none()) {

@@ -46,6 +46,8 @@ const NEEDS_SECOND_FILE: u8 = 4;
 const COMPARES_NOTHING: u8 = 5;
 const DROPS_AFTER_ERROR: u8 = 6;
 const HAS_NO_FLUSH: u8 = 7;
+const DROPS_WITH_OWN_MESSAGE: u8 = 8;
+const CHECK_WRITES: u8 = 9;
 
 /// The test of a list that a flush writes to a new file.
 struct Test<const BUG: u8>;
@@ -67,8 +69,9 @@ impl<const BUG: u8> StateMachineTest for Test<BUG> {
     }
 
     fn apply(mut list: Vec<u8>, _: &Vec<u8>, transition: Transition) -> Vec<u8> {
+        let drops = [DROPS_AFTER_ERROR, DROPS_WITH_OWN_MESSAGE].contains(&BUG);
         match transition {
-            Transition::Push(_) if BUG == DROPS_AFTER_ERROR && fs::write("log", "1").is_err() => {}
+            Transition::Push(_) if drops && fs::write("log", "1").is_err() => {}
             Transition::Push(value) => list.push(value),
             Transition::Flush if BUG == IGNORES_ERRORS => _ = write_list(&list, true),
             Transition::Flush => write_list(&list, BUG != NEVER_SYNCS).expect("it can be written"),
@@ -77,6 +80,11 @@ impl<const BUG: u8> StateMachineTest for Test<BUG> {
     }
 
     fn check_invariants(list: &Vec<u8>, state: &Vec<u8>) {
+        match BUG {
+            DROPS_WITH_OWN_MESSAGE => assert!(list == state, "they differ"),
+            CHECK_WRITES => fs::write("log", "1").expect("it can be written"),
+            _ => {}
+        }
         assert_eq!(list, state);
     }
 }
@@ -141,6 +149,12 @@ fn a_comparison_that_accepts_everything_gives_no_false_alarm() {
 #[test]
 fn a_disk_error_excuses_no_wrong_data() {
     assert_search::<DROPS_AFTER_ERROR>(Fail, "assertion `left == right` failed");
+    assert_search::<DROPS_WITH_OWN_MESSAGE>(Unknown, "panicked with `they differ`");
+}
+
+#[test]
+fn a_disk_error_excuses_an_error_in_a_comparison() {
+    assert_search::<CHECK_WRITES>(Pass, "the longest case had");
 }
 
 #[test]
