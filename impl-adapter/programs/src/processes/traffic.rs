@@ -274,6 +274,8 @@ impl Traffic {
         match (header.kind, connection.test) {
             (SegmentKind::SynAck, Some(job)) => {
                 self.counts.tests.entry(job).or_default().has_connected = true;
+                // If the server speaks first, the connection itself is the request.
+                self.counts.waiting.entry(id).or_insert(passage.at.time);
             }
             (SegmentKind::Fin, _) => {
                 connection.has_finished[side as usize] = true;
