@@ -29,7 +29,7 @@ mod single_fault;
 
 use costly::{
     remove_adjacent_steps, remove_each_step, remove_end, remove_padding, remove_reads,
-    remove_requests_and_move_flip, remove_start, remove_unlikely_steps,
+    remove_requests_and_move_flip, remove_start, remove_unlikely_steps, replace_fault_by_test,
 };
 use gaps::{close_gaps, cut_long_waits};
 pub use leaps::WALK_STEPS_MIN;
@@ -261,7 +261,7 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
 
     /// The passes for simulated runs that take as long as those in real time. They keep the seed, so that
     /// the runs can share their start.
-    const COSTLY_PASSES: [Pass<Op>; 20] = [
+    const COSTLY_PASSES: [Pass<Op>; 21] = [
         remove_idle_time,
         remove_noise,
         keep_fault_and_test,
@@ -275,6 +275,7 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         remove_ranges,
         weaken_fault,
         remove_pairs,
+        replace_fault_by_test,
         remove_settings,
         shorten_load,
         reduce_program_steps,
@@ -302,8 +303,9 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
         replace_request_by_wait,
         remove_adjacent_steps,
     ];
-    const SIMPLIFY_PASSES: [Pass<Op>; 8] = [
+    const SIMPLIFY_PASSES: [Pass<Op>; 9] = [
         keep_fault_and_test,
+        replace_fault_by_test,
         pin_stalls,
         close_gaps,
         cut_long_waits,

@@ -7,7 +7,7 @@ use super::gaps::cut_long_waits;
 use super::{Cursor, FailureSteps, Offer, Part, PassContext};
 use crate::generate::episodes::end_of;
 use schism_core::fault::{DiskFault, Fault};
-use schism_core::schedule::{Action, Anchor, Schedule, When};
+use schism_core::schedule::{Action, Anchor, Schedule, Step, When};
 use schism_history::id::NodeId;
 use schism_history::seed::Seed;
 use schism_history::time::Time;
@@ -152,6 +152,31 @@ pub(super) fn remove_adjacent_steps<Op: Clone>(
         || pair.clone().any(|step| ends_padding(best, step))
         || failure.parts[pair].contains(&Part::Named);
     Offer::from_option((!is_needed).then(|| filter_in_place(best, context, &keep)))
+}
+
+/// Replaces one of several faults by another run of the last test command. A fault is often needed only because it
+/// shifts a counter or a time, which a second try does too.
+pub(super) fn replace_fault_by_test<Op: Clone>(
+    best: &Schedule<Op>,
+    context: &PassContext,
+    cursor: &mut Cursor,
+) -> Offer<Op> {
+    let is_test = |step: &&Step<Op>| matches!(step.action, Action::Fault(Fault::Run { .. }));
+    let Some(test) = best.steps.last().filter(is_test) else { return Offer::Done };
+    let mut spans = fault_spans(best, context);
+    spans.retain(
+        |(step, _)| matches!(&best.steps[*step].action, Action::Fault(it) if it.kind().is_some()),
+    );
+    let Some(n) = cursor.next_below(spans.len()).filter(|_| spans.len() > 1) else {
+        return Offer::Done;
+    };
+    // Without the step that ends the fault, the schedule would not get shorter.
+    let (fault, Some(end)) = spans[n] else { return Offer::Skip };
+    let keep: Vec<bool> = (0..best.steps.len()).map(|step| step != fault && step != end).collect();
+    let mut schedule = filter_in_place(best, context, &keep);
+    let when = When::On(Anchor::Answered(schedule.steps.len() - 1), Duration::ZERO);
+    schedule.steps.push(Step { when, action: test.action.clone() });
+    Offer::Try(schedule)
 }
 
 /// Removes each step alone, from the end on. `cursor.size` is the length of the schedule at the last candidate.

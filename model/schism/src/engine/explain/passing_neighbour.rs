@@ -74,14 +74,18 @@ fn changes(context: &FailureContext<'_, AnyNode>) -> Vec<Change> {
             Action::Request { .. } | Action::Load(_) | Action::Fault(Fault::Run { .. }) => {
                 requests.push(index);
             }
+            // Without a check, a run passes only because it no longer looks.
+            Action::Expect(_) | Action::Fault(Fault::Available { .. }) => {}
             Action::Fault(_) => faults.push(index),
-            Action::Expect(_) => {}
         }
     }
     let last_first = || faults.iter().rev().copied();
     let mut changes: Vec<Change> = last_first().take(2).map(Change::KeepFiles).collect();
     changes.extend(faults.last().copied().map(Change::Delay));
-    changes.extend(last_first().take(3).map(Change::Remove));
+    // The same holds without a restart, since a node that stays down shows nothing.
+    let steps = &context.counterexample.schedule.steps;
+    let is_restart = |it: usize| matches!(steps[it].action, Action::Fault(Fault::Restart { .. }));
+    changes.extend(last_first().filter(|it| !is_restart(*it)).take(3).map(Change::Remove));
     changes.extend(requests.last().copied().map(Change::Delay));
     changes.extend(requests.iter().copied().map(Change::Remove));
     changes
