@@ -9,6 +9,7 @@
 //! The cases and their order depend only on the system. Runs repeat, so a case has its base run up to its first fault.
 
 mod base_runs;
+mod catch_up;
 mod cluster;
 mod discoveries;
 mod injection_name;
@@ -25,13 +26,13 @@ use crate::generate::whole_system::{SystemParts, step_at_start};
 use crate::generate::{CaseSource, CaseStyle, Shape};
 use base_runs::{BaseRuns, Point, make_base_runs, points_of};
 use cluster::{Cluster, node_of};
-pub use discoveries::{Candidate, Discoveries};
+pub use discoveries::{Candidate, Discoveries, List};
 use injection_name::Name;
 use injections::{Injection, Table};
 use lengths::{Lengths, Span};
 use schism_core::availability::Availability;
 use schism_core::fault::{Caller, Fault, FaultKind, Target, TestKind};
-use schism_core::schedule::{Action, Anchor, Schedule, Timing, When};
+use schism_core::schedule::{Action, Anchor, Schedule, Step, Timing, When};
 use schism_history::seed::Seed;
 use schism_history::time::Time;
 use schism_recording::injection_point::{
@@ -381,9 +382,7 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
             return;
         }
         let time_of = |step: usize| Some(records.get(step)?.ran_at?.time);
-        let is_check = |it: &schism_core::schedule::Step<Op>| {
-            matches!(it.action, Action::Fault(Fault::Available { .. }))
-        };
+        let is_check = |it: &Step<Op>| matches!(it.action, Action::Fault(Fault::Available { .. }));
         // That check postpones all steps after it.
         let end =
             schedule.steps.iter().position(is_check).and_then(time_of).unwrap_or(Time(u64::MAX));
@@ -509,9 +508,12 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
         let loses_reply = planned.iter().any(|step| {
             matches!(&steps[*step].action, Action::Fault(Fault::Intercept(it)) if it.caller != Caller::Clients)
         });
+        let is_restart = |it: &Step<Op>| matches!(it.action, Action::Fault(Fault::Restart { .. }));
+        let may_catch_up =
+            base.steps.len() >= catch_up::MISSED_REQUESTS_MIN && steps.iter().any(is_restart);
         let mut schedule = self.cluster.schedule(base.header.as_ref(), steps);
-        if loses_reply {
-            // The caller may back off before its next attempt.
+        if loses_reply || may_catch_up {
+            // The caller may back off before its next attempt, and so may the peers of a node that was down.
             schedule.timing.linger = schedule.timing.linger.max(self.cluster.lengths.recovery);
         }
         (schedule, Plan { member, steps: planned })

@@ -92,7 +92,7 @@ pub(super) struct Point {
 }
 
 impl Point {
-    fn new(base: usize, seen: &InjectionPoint, began: Time) -> Point {
+    pub(super) fn new(base: usize, seen: &InjectionPoint, began: Time) -> Point {
         Point {
             base,
             seen: seen.clone(),

@@ -288,6 +288,15 @@ impl<'a, Op> Table<'a, Op> {
         table.entries
     }
 
+    /// The loss of a sender that has just sent a part of what its receiver needs.
+    pub(super) fn after_message(cluster: &'a Cluster<Op>, point: &Point) -> Vec<Injection> {
+        let seen = &point.seen;
+        let mut table = Table::new(cluster, (point.base, When::At(seen.at)), seen.node.into());
+        table.add_crashes_after(seen.at, 0);
+        table.entries.truncate(1);
+        table.entries
+    }
+
     fn add(&mut self, name: Name, tier: u8, span: Span, fault: Fault) {
         self.add_together(name, tier, span, vec![fault]);
     }
@@ -757,6 +766,12 @@ impl<'a, Op> Table<'a, Op> {
         self.add(Name::LaggingDisk, 0, Long, Fault::Disk { node: self.victim.clone(), what });
         // The node must catch up without the help of a restart.
         self.entries[entries..].iter_mut().for_each(|entry| entry.ends.clear());
+        // The writes can go on only while another node is down.
+        if self.cluster.serves(&self.victim)
+            && self.cluster.representatives.first() != Some(&self.victim)
+        {
+            self.add_outage(Name::LaggingNode, 0, Long, Crashes);
+        }
         self.add_outage(Name::LaggingNode, 1, Long, Partitions);
     }
 

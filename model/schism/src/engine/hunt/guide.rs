@@ -21,7 +21,7 @@ use schism_search::generate::swarm::Feature;
 use schism_search::mutate;
 use schism_search::places::{Place, find_hub};
 use schism_search::scheduler::{Slot, Slots};
-use schism_search::small_cases::{Candidate, Discoveries, Enumeration};
+use schism_search::small_cases::{Candidate, Discoveries, Enumeration, List};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -186,10 +186,7 @@ impl Guide {
         let is_short = context.slots.mix.in_a_row == 1;
         Source::ALL.map(|source| {
             let has_case = match source {
-                Source::Small => {
-                    self.has_enumerated_case(context)
-                        || [1, 2].iter().any(|level| self.discoveries.has_case(*level))
-                }
+                Source::Small => self.has_enumerated_case(context) || self.discoveries.has_case(),
                 Source::Walk => true,
                 Source::Plain => has_free_sizes,
                 Source::Ending => has_faults && has_free_sizes && !feedback.novelties.is_empty(),
@@ -203,17 +200,17 @@ impl Guide {
     }
 
     /// A case at a point that a random case has shown, if it has its turn. These alternate with the enumerated cases:
-    /// single faults take every other turn of level 2, and all others every fourth turn.
+    /// single faults take every other turn of level 2, and all others every fourth turn. The few at a catch-up come first.
     fn take_discovery(&mut self, context: Context<'_>) -> Option<Case<AnyOp>> {
         let all = small_cases(context.engine)?;
-        let levels: &[usize] = match self.budget.begun(Source::Small) % 4 {
-            _ if !self.has_enumerated_case(context) => &[1, 2],
-            0 => &[1],
+        let lists: &[List] = match self.budget.begun(Source::Small) % 4 {
+            _ if !self.has_enumerated_case(context) => &List::ALL,
+            0 => &[List::CatchUps, List::Singles],
             _ if self.is_in_first_level(context) => &[],
-            1 | 2 => &[1],
-            _ => &[2],
+            1 | 2 => &[List::Singles],
+            _ => &[List::Pairs],
         };
-        let case = levels.iter().find_map(|level| self.discoveries.take(all, *level))?;
+        let case = lists.iter().find_map(|list| self.discoveries.take(all, *list))?;
         Some(prepare_small_case(context.engine, case, self.taken.len() as u64))
     }
 

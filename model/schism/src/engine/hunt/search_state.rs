@@ -9,7 +9,8 @@ use crate::engine::trials::cases::{
     case_in_slot, generate_schedule, take_turns, timing_of_walks, watched_plain_case, watched_walk,
 };
 use crate::engine::trials::small_cases::{
-    case_limit, count_small_cases, has_default_limit, mix_of, small_case, small_cases,
+    acknowledged_steps, case_limit, count_small_cases, has_default_limit, mix_of, small_case,
+    small_cases,
 };
 use schism_core::fault::Fault;
 use schism_core::schedule::{Schedule, size_text};
@@ -268,7 +269,7 @@ impl Search {
             let record = (&trace.remarks.injection_points[..], &trace.steps[..]);
             case.plan.iter().for_each(|plan| cases.learn(plan, &case.schedule, record));
             if self.slots.is_guided {
-                candidates = cases.candidates(&case.schedule, record);
+                candidates = cases.candidates(&case.schedule, record, &acknowledged_steps(trace));
             }
         }
         let mut state = self.state();

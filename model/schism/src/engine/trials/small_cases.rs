@@ -14,7 +14,7 @@ use schism_history::error::Error;
 use schism_history::history::Outcome;
 use schism_history::time::Time;
 use schism_recording::behaviour::{Account, Topic};
-use schism_recording::trace::Recording;
+use schism_recording::trace::{Recording, Trace};
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::case::Case;
 use schism_search::corpus;
@@ -127,23 +127,27 @@ fn observe(engine: &Engine, schedule: &Schedule<AnyOp>, events_max: Option<u64>)
     // The cases continue from the same snapshot.
     subject.options.has_probes = engine.runner().watcher().is_some_and(|it| it.has_probes());
     let trace = subject.run(schedule, Recording::default());
+    let acknowledged = acknowledged_steps(&trace);
     if subject.options.has_probes {
         engine.kept_runs().sightings.extend(trace.remarks.sightings);
     }
     let requests = trace.history.operations.iter().filter(|it| it.step.is_some());
     let last_step = trace.steps.iter().filter_map(|step| Some(step.ran_at?.time)).max();
-    let last_answer = requests.clone().map(|it| it.completed.time).chain(last_step).max();
+    let last_answer = requests.map(|it| it.completed.time).chain(last_step).max();
     ObservedRun {
-        acknowledged: requests
-            .filter(|it| matches!(it.outcome, Outcome::Ok(_)))
-            .filter_map(|it| it.step)
-            .collect(),
+        acknowledged,
         last_answer: last_answer.unwrap_or_default(),
         ended: trace.ended.time,
         events: trace.counts.events,
         points: trace.remarks.injection_points,
         steps: trace.steps,
     }
+}
+
+/// The step of each request that has succeeded.
+pub(crate) fn acknowledged_steps(trace: &Trace<AnyNode>) -> Vec<usize> {
+    let operations = trace.history.operations.iter();
+    operations.filter(|it| matches!(it.outcome, Outcome::Ok(_))).filter_map(|it| it.step).collect()
 }
 
 /// The small case at this index; `None` after the last one.
