@@ -9,12 +9,12 @@ thread_local! {
     static STEPS_COUNTED: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Restores the outer allowance, also after a panic.
+/// Returns the steps that an inner allowance has held back from the outer one, also after a panic.
 struct Restore(u64);
 
 impl Drop for Restore {
     fn drop(&mut self) {
-        STEPS_LEFT.set(self.0);
+        STEPS_LEFT.set(STEPS_LEFT.get() + self.0);
     }
 }
 
@@ -27,7 +27,8 @@ pub fn within_steps<T>(steps: u64, judge: impl FnOnce() -> T) -> Option<T> {
 /// Like [`within_steps`], but always returns the result. Its verdicts count only if the flag is true.
 #[doc(hidden)]
 pub fn try_within_steps<T>(steps: u64, judge: impl FnOnce() -> T) -> (T, bool) {
-    let _restore = Restore(STEPS_LEFT.replace(steps));
+    let inner = steps.min(STEPS_LEFT.get());
+    let _restore = Restore(STEPS_LEFT.replace(inner) - inner);
     (judge(), STEPS_LEFT.get() > 0)
 }
 
@@ -64,5 +65,7 @@ mod tests {
         assert_eq!(within_steps(10, || search(9)), Some(true));
         assert_eq!(within_steps(10, || assert!(search(6) && !search(6) && !search(0))), None);
         assert!(search(999));
+        assert_eq!(within_steps(10, || within_steps(4, || search(5))), Some(None));
+        assert_eq!(within_steps(10, || within_steps(99, || search(11))), None);
     }
 }

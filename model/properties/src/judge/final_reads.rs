@@ -1,8 +1,12 @@
 //! Selects the requests of the quiesce phase that a checker of histories sees.
 
+use schism_history::allowance::try_within_steps;
 use schism_history::history::History;
 use schism_history::spec::Spec;
 use schism_history::verdict::Verdict;
+
+/// The search for an earlier failure ends after this number of steps, if the verdict is already certain.
+const EARLIER_FAILURE_STEPS: u64 = 1 << 20;
 
 /// Judges a history without the `skipped` operations. If reads may be stale, those are the reads by which the checker
 /// waited for the replicas.
@@ -30,8 +34,13 @@ pub(crate) fn judge_final<S: Spec>(
     if whole == Verdict::Pass || history.final_writes_start() == history.operations.len() {
         return whole;
     }
-    match judge_first(history.final_writes_start()) {
-        earlier @ Verdict::Fail(_) => earlier,
+    let judge_earlier = || judge_first(history.final_writes_start());
+    let earlier = match whole {
+        Verdict::Fail(_) => try_within_steps(EARLIER_FAILURE_STEPS, judge_earlier),
+        _ => (judge_earlier(), true),
+    };
+    match earlier {
+        (earlier @ Verdict::Fail(_), true) => earlier,
         _ => whole,
     }
 }

@@ -79,7 +79,7 @@ pub(crate) struct CandidateRun {
     verdict: RunVerdict,
     /// False if judging it took too many steps.
     pub is_judged: bool,
-    work: Work,
+    pub work: Work,
 }
 
 impl CandidateRun {
@@ -109,6 +109,8 @@ pub(crate) struct KeptRuns {
     failing: VecDeque<FailingRun>,
     /// The failing schedules with a [hard](HARD_JUDGING_STEPS) history, each with the digest of its run.
     hard_failures: Vec<(Schedule<AnyOp>, Digest, Violation)>,
+    /// Whether slow histories have ended the shrinking. Similar runs would be as slow, so the report gets none.
+    pub(crate) has_slow_histories: bool,
     /// A digest of each schedule, with a failure that it has not shown.
     pub(crate) passing: BTreeSet<u64>,
     /// Those of them that had another failure.

@@ -7,6 +7,7 @@ pub(crate) mod controls;
 pub(crate) mod evaluation;
 mod growth_trials;
 mod guide;
+mod lookahead;
 pub(crate) mod sabotage;
 pub(crate) mod search_state;
 
@@ -26,6 +27,7 @@ use super::trials::make_trials;
 use super::trials::small_cases::{case_limit, listing_points, small_cases};
 use claimed_settle::run_within_claim;
 use growth_trials::{count_growth_trials, make_growth_trials};
+use lookahead::Lookahead;
 use schism_core::campaign::{self, CancelScope, Effort, NextCase, StopFlag};
 use schism_core::schedule::Schedule;
 use schism_history::error::Error;
@@ -397,6 +399,7 @@ struct CaseRunner {
     running: Mutex<BTreeMap<u64, StopFlag>>,
     /// The running cases, by their positions. One that never ends is saved.
     cases: Mutex<BTreeMap<u64, Arc<Case<AnyOp>>>>,
+    lookahead: Lookahead,
     /// Started with the first case.
     clock: Stopwatch,
 }
@@ -423,9 +426,10 @@ impl CaseRunner {
             let (listed, mut engine) =
                 (search.state().failures.listed_before(position), engine.clone());
             engine.subject.reported_failures = listed.iter().map(|it| it.failure.clone()).collect();
-            run_and_count(&engine, &case.schedule, (position, &listed), worker)
+            run_and_count(&engine, &case.schedule, (position, &listed), None, worker)
         } else {
-            run_and_count(engine, &case.schedule, (position, &self.earlier), worker)
+            let lookahead = Some((&self.lookahead, &**search));
+            run_and_count(engine, &case.schedule, (position, &self.earlier), lookahead, worker)
         };
         if run.is_none() && left() == Some(Duration::ZERO) {
             let text = "the cases that were still running at the time limit".to_owned();
@@ -479,6 +483,7 @@ fn run_until_failure_or_end(
     let mut listing_engine = hunt.search.engine.clone();
     listing_engine.subject = listing_points(&listing_engine.subject);
     let runner = Arc::new(CaseRunner {
+        lookahead: Lookahead::default(),
         search: Arc::clone(&hunt.search),
         listing_engine,
         earlier: hunt.search.state().failures.listed_before(0),
@@ -606,7 +611,7 @@ pub(crate) fn run_case(
     worker: &mut WorkerResults,
     on_trace: &mut dyn FnMut(&Trace<AnyNode>),
 ) -> Option<Stop> {
-    let run = run_and_count(engine, schedule, (number, &[]), worker)?;
+    let run = run_and_count(engine, schedule, (number, &[]), None, worker)?;
     on_trace(&run.trace);
     run.stop
 }
@@ -617,12 +622,17 @@ fn run_and_count(
     engine: &Engine,
     schedule: &Schedule<AnyOp>,
     (number, reported): (u64, &[DistinctFailure]),
+    lookahead: Option<(&Lookahead, &Search)>,
     worker: &mut WorkerResults,
 ) -> Option<CaseRun> {
     let recording = Recording { fault_timeline: true, ..engine.subject.fast_recording() };
-    let ((shorter, trace, verdict), work) =
-        Work::measure(|| run_within_claim(engine, schedule, recording));
+    let run = || Work::measure(|| run_within_claim(engine, schedule, recording));
+    let (((shorter, trace, mut verdict), work), is_judged) =
+        lookahead.map_or_else(|| (run(), true), |(it, search)| it.run(search, number, run));
     work.count();
+    if !is_judged {
+        verdict = RunVerdict::Unknown("it was slow to judge, and another case fails".to_owned());
+    }
     let schedule = shorter.as_ref().unwrap_or(schedule);
     if matches!(verdict, RunVerdict::Unknown(_)) && campaign::is_cancelled() {
         return None;

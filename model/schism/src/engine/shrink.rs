@@ -547,6 +547,7 @@ impl<'a> ShrinkSearch<'a> {
         let (ShrinkResult { schedule, failure, finished }, start) = self.best?;
         let shrink_time = self.budget.reruns.real_time.elapsed();
         let engine = self.engine;
+        engine.kept_runs().has_slow_histories = self.budget.has_slow_histories();
         let schedule = sort_steps(engine, schedule);
         if engine.policy().has_costly_programs {
             // Later candidates may have displaced its run, and a new one must not be cancelled.

@@ -20,6 +20,9 @@ const EXPLAIN_MAX: u64 = 1 << 19;
 /// long.
 const ASK_MAX: usize = 50_000;
 
+/// Each time this number of questions have used up their budget, later ones get a quarter of it. They are rarely easier.
+const UNANSWERED_PER_CUT: u64 = 8;
+
 /// Largest number of right answers to report.
 const RIGHT_MAX: usize = 3;
 
@@ -44,6 +47,8 @@ pub(super) struct Oracle<S: Spec> {
     /// original.
     pub(super) budget: u64,
     question_budget: u64,
+    /// The number of questions that have used up their budget.
+    unanswered: u64,
     /// Whether every question so far was answered within its budget.
     pub(super) answered_all: bool,
 }
@@ -60,6 +65,7 @@ impl<S: Spec> Oracle<S> {
             base: None,
             budget: (16 * budget).max(12 * length),
             question_budget: if is_register { budget.max(8 * length) } else { budget / 64 },
+            unanswered: 0,
             answered_all: true,
         }
     }
@@ -102,7 +108,12 @@ impl<S: Spec> Oracle<S> {
             }
         };
         self.budget -= limit - left;
-        self.answered_all &= decided.decision != Decision::Unknown;
+        if decided.decision == Decision::Unknown {
+            (self.answered_all, self.unanswered) = (false, self.unanswered + 1);
+            if self.unanswered.is_multiple_of(UNANSWERED_PER_CUT) {
+                self.question_budget /= 4;
+            }
+        }
         decided
     }
 

@@ -146,6 +146,9 @@ fn stuck_error(settings: &Settings, number: u64, stuck: &Stuck) -> Error {
 /// How long each kind of rerun may take after shrinking, if that is limited.
 fn rerun_time_max(engine: &Engine) -> Option<Duration> {
     let shrink_time = shrink_limit(engine)?;
+    if engine.kept_runs().has_slow_histories {
+        return Some(Duration::ZERO);
+    }
     if !engine.capabilities().starts_programs {
         return Some(RERUN_TIME_MAX);
     }

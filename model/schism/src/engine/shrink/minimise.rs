@@ -19,6 +19,10 @@ use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
 use schism_search::shrink::{FailureSteps, Part, Shrinker};
 use std::ops::ControlFlow;
 
+/// Shrinking ends once the slow histories of a specification without parts have taken this number of steps together.
+const SLOW_STEPS_MAX: u64 = 1 << 21;
+const SLOW_HISTORY_MIN: u64 = 1 << 12;
+
 /// The result of shrinking one schedule.
 pub(super) struct ShrinkResult {
     pub schedule: Schedule<AnyOp>,
@@ -35,14 +39,16 @@ pub(crate) struct Budget<'a> {
     pub runs: u64,
     /// Number of events in these runs.
     pub events: u64,
+    /// Number of steps that the slow histories of these runs took to judge.
+    slow_steps: u64,
     /// Started when first needed. A job returns `None` if its candidate is known to pass.
     threads: Option<Speculation<Option<CandidateRun>>>,
 }
 
 impl<'a> Budget<'a> {
     pub(super) fn new(engine: &'a Engine) -> Budget<'a> {
-        let reruns = begin_shrinking(engine);
-        Budget { settings: &engine.settings, reruns, runs: 0, events: 0, threads: None }
+        let (settings, reruns) = (&engine.settings, begin_shrinking(engine));
+        Budget { settings, reruns, runs: 0, events: 0, slow_steps: 0, threads: None }
     }
 
     pub(super) fn count_run(&mut self) {
@@ -50,11 +56,16 @@ impl<'a> Budget<'a> {
         self.reruns.count();
     }
 
+    pub(super) const fn has_slow_histories(&self) -> bool {
+        self.slow_steps >= SLOW_STEPS_MAX
+    }
+
     /// Whether one of the limits is reached or a stop was requested.
     pub(super) fn is_spent(&self) -> bool {
         let settings = self.settings;
         settings.stop.is_requested()
             || settings.shrink_runs_max.is_some_and(|max| self.runs >= max)
+            || self.has_slow_histories()
             || self.reruns.is_out_of_time()
             || is_cancelled()
     }
@@ -129,7 +140,12 @@ pub(super) fn minimise(
                 .unwrap_or_else(|| engine.try_candidate(candidate, failure, HARD_JUDGING_STEPS));
             has_given_up |= !run.is_judged;
             budget.count_run();
-            engine.adopt_run(candidate, failure, run)
+            let steps = run.work.judging_steps;
+            let (trace, verdict) = engine.adopt_run(candidate, failure, run);
+            if steps >= SLOW_HISTORY_MIN && subject.is_undivided(&trace) {
+                budget.slow_steps += steps;
+            }
+            (trace, verdict)
         };
         budget.events += trace.counts.events;
         match verdict {

@@ -46,11 +46,15 @@ impl<N: Node> Subject<N> {
         (trace, verdict)
     }
 
+    /// Whether its specification is the user's Rust code.
+    pub(crate) fn has_own_spec(&self) -> bool {
+        !self.policy().is_external && !self.spec_name.starts_with("schism_history::")
+    }
+
     /// Whether the user could still split the specification of this run into parts.
     pub(crate) fn is_undivided(&self, trace: &Trace<N>) -> bool {
         let mut operations = trace.history.operations.iter();
-        !self.policy().is_external
-            && !self.spec_name.starts_with("schism_history::")
+        self.has_own_spec()
             && operations.all(|it| <N::Spec as schism_history::Spec>::part(&it.op).is_none())
     }
 
