@@ -15,6 +15,7 @@ use schism::metric::{METRIC_DESCRIPTIONS, MINIMUM_DESCRIPTIONS};
 use schism::quote;
 use schism::reference::Clause;
 use schism::sabotage::Sabotage;
+use schism::warning::WarningKind;
 use schism_analyses::models::MODELS;
 use serde::Serialize;
 use std::path::Path;
@@ -378,6 +379,9 @@ fn describe_property(name: &str) -> &'static str {
         "g-set" => "final reads contain every acknowledged element",
         "unique-ids" => "no id is given out twice",
         "lock" => "a lock has at most one owner at a time",
+        "at-least-once" => "consumers get every acknowledged message",
+        "exactly-once" => "consumers get every acknowledged message, and none is stored twice",
+        "list-append" => "transactions on lists keep the promise of the target",
         "read-committed" => "transactions see only committed writes",
         "snapshot-isolation" => "each transaction reads one snapshot, and no update is lost",
         "serializable" => "transactions appear to run one after the other",
@@ -386,6 +390,9 @@ fn describe_property(name: &str) -> &'static str {
             "transactions keep this isolation level and the order of each client"
         }
         _ if name.parse::<Isolation>().is_ok() => "transactions keep this isolation level",
+        _ if name.strip_prefix("no ").is_some_and(|it| it.parse::<WarningKind>().is_ok()) => {
+            "no run has this warning"
+        }
         _ if name.starts_with("refines(") => "every step is one that the protocol model allows",
         _ if name.starts_with("within ") => "this metric stays below its limit in every run",
         _ => "a property that the target defines itself",
