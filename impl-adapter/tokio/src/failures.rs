@@ -56,7 +56,7 @@ pub(crate) struct NodePanic {
     pub frames: Vec<i32>,
 }
 
-/// What a panic says about a store.
+/// The meaning of a panic for a store.
 pub(crate) enum PanicCause {
     /// The store may have returned an error, which a disk error excuses.
     Error,

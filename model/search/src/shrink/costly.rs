@@ -395,6 +395,16 @@ mod tests {
     }
 
     #[test]
+    fn one_of_two_outages_is_replaced_by_another_test() {
+        let best = parse(
+            "@0ms run a; @1ms crash n1; @2ms crash n2; @3ms restart n1; @4ms restart n2; @5ms run a",
+        );
+        let offer = replace_fault_by_test(&best, &PassContext::default(), &mut Cursor::default());
+        let expected = "@0ms run a; @2ms crash n2; @4ms restart n2; @5ms run a; @answered 4 run a";
+        assert!(matches!(offer, Offer::Try(schedule) if schedule == parse(expected)));
+    }
+
+    #[test]
     fn the_other_steps_keep_their_times_and_what_they_wait_for() {
         let best = parse(
             "@5ms c0 -> n1 put k1 1; @acked 1 c1 -> n2 get k1; @+1ms c2 -> n3 get k1; @+2ms heal",

@@ -44,3 +44,40 @@ pub(super) fn catch_up_messages<'a, Op>(
     };
     points.iter().filter(is_to_node).take(MESSAGES_MAX).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use schism_history::history::Moment;
+    use schism_history::id::NodeId;
+    use schism_history::spec::kv::Op;
+    use schism_history::time::Time;
+
+    #[test]
+    fn only_the_first_messages_after_many_missed_requests_count() {
+        let requests = "@2ms c0 -> n1 put k1 1; ".repeat(MISSED_REQUESTS_MIN);
+        let text = format!("nodes 3 quiet; {requests} @1ms crash n3; @10ms restart n3");
+        let schedule: Schedule<Op> = text.parse().expect("it is valid");
+        let records = Vec::from_iter(schedule.steps.iter().map(|step| StepRecord {
+            ran_at: step.when.absolute_time().map(|time| Moment { time, order: 0 }),
+            node: Some(NodeId(3)),
+            took_effect: true,
+            note: None,
+        }));
+        let points = Vec::from_iter((5..40).map(|millis| InjectionPoint {
+            node: NodeId(1),
+            role: "leader",
+            at: Time::millis(millis),
+            effect: PointEffect::Message { to: NodeId(2 + millis as u32 % 2), nth: 1 },
+            kind: 0,
+            crash_point: None,
+        }));
+        let times = |acknowledged: usize| {
+            let steps = Vec::from_iter(0..acknowledged);
+            let found = catch_up_messages(&schedule, (&points, &records), &steps);
+            Vec::from_iter(found.iter().map(|it| it.at))
+        };
+        assert_eq!(times(MISSED_REQUESTS_MIN), [11, 13, 15, 17, 19, 21, 23, 25].map(Time::millis));
+        assert_eq!(times(MISSED_REQUESTS_MIN - 1), []);
+    }
+}

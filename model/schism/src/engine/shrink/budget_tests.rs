@@ -59,6 +59,8 @@ impl Spec for Map {
 /// Leaves the result of some early writes unknown, and loses all data at a later one.
 #[derive(Default)]
 struct Store {
+    /// Whether every second write is unknown, which makes most histories slow to judge.
+    is_slow: bool,
     map: BTreeMap<u64, u64>,
     writes: u32,
 }
@@ -74,9 +76,10 @@ impl Node for Store {
         let response = Map::apply(&mut self.map, &op);
         if !Map::is_read(&op) {
             self.writes += 1;
-            match self.writes {
-                2..=3 => return io.unknown(id),
-                6 => self.map.clear(),
+            match (self.is_slow, self.writes) {
+                (false, 6) | (true, 31) => self.map.clear(),
+                (false, 2..=3) => return io.unknown(id),
+                (true, writes) if writes % 2 == 0 => return io.unknown(id),
                 _ => {}
             }
         }
@@ -150,4 +153,16 @@ fn a_hard_history_is_given_up_as_a_candidate_and_judged_once_as_a_failure() {
     engine.keep_hard_failure((&schedule, &trace), &violation, work);
     let (recalled, work) = Work::measure(|| find_violation(&engine, &schedule));
     assert_eq!((recalled, work.judging_steps), (Some(violation), 0));
+}
+
+#[test]
+fn slow_histories_delay_a_report_only_by_some_seconds_of_work() {
+    let store = |_: &mut Io<Store>| Store { is_slow: true, ..Store::default() };
+    let mut check = check(store).nodes(1).linearizable().seed(1).cases(200).named("map");
+    let settings = check.settings();
+    (settings.save, settings.shrink_time_max, settings.shrink_runs_max) = (None, None, None);
+    let (checked, work) = Work::measure(|| check.try_run(&mut |_| {}).expect("a valid check"));
+    assert!(checked.report.contains("FAILED"), "{}", checked.report);
+    assert!(checked.report.contains("`Spec::part`"), "{}", checked.report);
+    assert!(work.judging_steps < 12 * HARD_JUDGING_STEPS, "{}", work.judging_steps);
 }
