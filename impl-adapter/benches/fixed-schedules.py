@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the same schedules with two release builds, and prints the cost of a case for docs/explanation/performance.md.
+"""Runs the same schedules with one or two release builds, and prints the cost of a case for docs/explanation/performance.md.
 
 `schism check` replays the schedules as saved failures, so they continue from one snapshot of the setup, as the cases of
 a search do. The cost of the same command without them is subtracted, except from the peak memory. System calls and
@@ -137,12 +137,13 @@ def trace_digest(schism: Path, target: str, schedule: Path, directory: Path) -> 
     return json.loads(result.stdout)["digest"]
 
 
-def describe(column: str, older: list[Figures], newer: list[Figures]) -> str:
-    if column not in older[0]:
+def describe(column: str, builds: list[list[Figures]]) -> str:
+    if column not in builds[0][0]:
         return "not counted"
-    old, new = (statistics.median(figures[column] for figures in side) for side in (older, newer))
-    digits = 1 if old < 100 else 0
-    return f"{old:,.{digits}f} · {new:,.{digits}f} ({new / old:.0%})"
+    medians = [statistics.median(figures[column] for figures in rounds) for rounds in builds]
+    digits = 1 if medians[0] < 100 else 0
+    text = " · ".join(f"{median:,.{digits}f}" for median in medians)
+    return f"{text} ({medians[1] / medians[0]:.0%})" if len(medians) > 1 else text
 
 
 def compare(name: str, builds: list[Path], options: argparse.Namespace, directory: Path) -> str:
@@ -154,19 +155,19 @@ def compare(name: str, builds: list[Path], options: argparse.Namespace, director
         if len({trace_digest(schism, target, schedule, directory) for schism in builds}) > 1:
             sys.exit(f"{name}: the builds have different traces of this schedule:\n{schedule.read_text()}")
     rounds = [[measure_case(schism, target, len(schedules), directory) for schism in builds] for _ in range(options.rounds)]
-    older, newer = map(list, zip(*rounds, strict=True))
-    return f"| {name} | {len(schedules)} | {' | '.join(describe(column, older, newer) for column in COLUMNS)} |"
+    by_build = [list(figures) for figures in zip(*rounds, strict=True)]
+    return f"| {name} | {len(schedules)} | {' | '.join(describe(column, by_build) for column in COLUMNS)} |"
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("systems", nargs="*", default=list(SYSTEMS), help=f"some of: {', '.join(SYSTEMS)}")
-    parser.add_argument("--older", type=Path, required=True, help="the path of the baseline's command")
-    parser.add_argument("--newer", type=Path, required=True, help="the path of the command to compare with it")
+    parser.add_argument("--older", type=Path, help="the path of a baseline's command")
+    parser.add_argument("--newer", type=Path, required=True, help="the path of the command to measure")
     parser.add_argument("--rounds", type=int, default=1, help="print the medians of this number of measurements")
     parser.add_argument("--digests", action="store_true", help="first check that both builds have the same traces")
     options = parser.parse_args()
-    builds = [options.older.resolve(), options.newer.resolve()]
+    builds = [path.resolve() for path in (options.older, options.newer) if path]
     if not all(path.is_file() for path in builds):
         parser.error("--older and --newer must name programs")
     if options.rounds < 1:
@@ -175,7 +176,7 @@ def main() -> None:
         parser.error(f"there is no system `{name}`; expected some of: {', '.join(SYSTEMS)}")
     # Sabotage would follow the pass.
     os.environ["SCHISM_SABOTAGE"] = "0"
-    print("Each cell has the older build, the newer one and their ratio. All but the memory are per case.\n")
+    print("All but the memory are per case. With two builds, each cell has the older, the newer and their ratio.\n")
     print(f"| system | cases | {' | '.join(COLUMNS)} |\n|---|---|{'---|' * len(COLUMNS)}")
     with tempfile.TemporaryDirectory() as work:
         for name in dict.fromkeys(options.systems):
