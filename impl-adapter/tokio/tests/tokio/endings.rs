@@ -53,7 +53,7 @@ fn an_unsupported_call_is_inconclusive_and_named() {
             socket.connect("127.0.0.1:7").unwrap();
             let _ = rustix::net::send(&socket, b"a", rustix::net::SendFlags::MORE);
         },
-        "n1 called `sendto` to send a datagram in parts (`MSG_MORE`), which is not simulated",
+        "called `sendto` to send a datagram in parts (`MSG_MORE`), which is not simulated",
     );
 }
 
@@ -61,11 +61,11 @@ fn an_unsupported_call_is_inconclusive_and_named() {
 fn a_hidden_feature_is_not_blamed_on_a_service_that_needs_it() {
     assert_inconclusive(
         async |_| rustix::fs::setxattr(".", "user.a", b"", rustix::fs::XattrFlags::empty()),
-        "n1 failed right after it asked for extended attributes of files",
+        "failed right after it asked for extended attributes of files",
     );
     assert_inconclusive(
         async |_| std::fs::read("/proc/pressure/cpu").map(drop),
-        "n1 failed right after it asked for the file `/proc/pressure/cpu`",
+        "failed right after it asked for the file `/proc/pressure/cpu`",
     );
 }
 
