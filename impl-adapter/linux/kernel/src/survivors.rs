@@ -12,7 +12,7 @@ pub struct Survivors {
     pub(crate) files: Vec<TemporaryFile>,
     /// The paths at which the machine has replaced, added or removed a file of the real one.
     pub(crate) claimed: BTreeSet<Vec<u8>>,
-    /// The time at which the server last started, if a reboot keeps the changes to real files before it.
+    /// The time at which the server first started, if a reboot keeps the changes to real files before it.
     pub(crate) started_at: Option<Nanoseconds>,
     /// The paths that a real machine may have in another state.
     pub(crate) doubts: BTreeMap<Vec<u8>, Doubt>,

@@ -147,6 +147,9 @@ impl Topology {
             () if role.spec.stop_signal.is_some() || role.spec.stop_timeout.is_some() => {
                 "`stop-signal` and `stop-timeout` need virtual time"
             }
+            () if role.spec.source.keys.workdir.is_some() => {
+                "`workdir` needs virtual time, where each node has its own copy of that directory"
+            }
             () if self.source.keys.date.is_some() => "a `date` needs virtual time",
             () => return None,
         })

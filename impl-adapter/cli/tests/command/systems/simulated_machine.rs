@@ -217,3 +217,20 @@ fn each_node_changes_its_own_copy_of_the_project_and_a_power_loss_keeps_what_was
     target.expect("replay steps --target my.toml", 0, "passed");
     assert!(!target.0.path().join("built").exists());
 }
+
+#[test]
+fn a_restart_makes_no_change_to_the_project_durable() {
+    let keys = "survives = 'crashes power-loss'\nfatal-log = ['^BUG']\ntests = 'tests'
+        roles.api = { nodes = 1, workdir = '.', start = './api {dir}' }";
+    // The first life writes a file without a sync. The second one has it, and the third must not.
+    let api = r#"echo >>"$1/lives"; sync "$1/lives" "$1"
+        case $(wc -l <"$1/lives") in
+            1) sleep 0.1; echo 1 >data;;
+            2) [ -e data ] || echo BUG;;
+            *) [ ! -e data ] || echo BUG;;
+        esac; sleep 9999"#;
+    let target = super::whole_systems::Target::new(keys, &[("api", api), ("tests/finally_a", "")]);
+    let steps = "@1s crash n1; @2s restart n1; @3s power-loss n1; @4s restart n1";
+    target.write("steps", &format!("nodes 1 quiet version 6 survives crashes power-loss; {steps}"));
+    target.expect("replay steps --target my.toml", 0, "passed");
+}

@@ -34,7 +34,8 @@ impl Kernel {
             self.processes.skip_ids(seed);
         }
         let is_server = job.kind == JobKind::Server;
-        if is_server && self.boot.has_overlay {
+        // A restart must not make the changes of an earlier life durable.
+        if is_server && self.boot.has_overlay && self.files.started_at.is_none() {
             self.files.started_at = Some(self.read_clock(super::clock::Clock::Wall));
         }
         let Some(id) = self.create_process(&directory, job.id, is_server) else { return };
