@@ -158,7 +158,8 @@ fn a_hard_history_is_given_up_as_a_candidate_and_judged_once_as_a_failure() {
 #[test]
 fn slow_histories_delay_a_report_only_by_some_seconds_of_work() {
     let store = |_: &mut Io<Store>| Store { is_slow: true, ..Store::default() };
-    let mut check = check(store).nodes(1).linearizable().seed(1).cases(200).named("map");
+    let check = check(store).nodes(1).linearizable().seed(1).cases(200).named("map");
+    let mut check = check.case_timeout(Duration::from_secs(3_600));
     let settings = check.settings();
     (settings.save, settings.shrink_time_max, settings.shrink_runs_max) = (None, None, None);
     let (checked, work) = Work::measure(|| check.try_run(&mut |_| {}).expect("a valid check"));
