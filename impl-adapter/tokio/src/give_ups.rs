@@ -5,7 +5,7 @@ use schism::node::Unreliable;
 use std::panic::panic_any;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-/// This number of runs may give up in any case.
+/// A search always goes on until more than this number of runs have given up.
 const TOLERATED: u64 = 2;
 
 /// The runs of one check.

@@ -57,7 +57,7 @@ pub trait Program<N: Node> {
         step.ending
     }
 
-    /// Whether a disk error may excuse the end of the program. It may not if that has returned wrong data.
+    /// Whether a disk error may excuse the end of the program. It never excuses wrong data.
     fn accepts_excuse(&self) -> bool {
         true
     }

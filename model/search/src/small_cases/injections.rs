@@ -288,7 +288,7 @@ impl<'a, Op> Table<'a, Op> {
         table.entries
     }
 
-    /// The loss of a sender that has just sent a part of what its receiver needs.
+    /// A power loss or a crash of the sender, right after this message.
     pub(super) fn after_message(cluster: &'a Cluster<Op>, point: &Point) -> Vec<Injection> {
         let seen = &point.seen;
         let mut table = Table::new(cluster, (point.base, When::At(seen.at)), seen.node.into());
@@ -766,7 +766,7 @@ impl<'a, Op> Table<'a, Op> {
         self.add(Name::LaggingDisk, 0, Long, Fault::Disk { node: self.victim.clone(), what });
         // The node must catch up without the help of a restart.
         self.entries[entries..].iter_mut().for_each(|entry| entry.ends.clear());
-        // The writes can go on only while another node is down.
+        // The writes go to the main node, so that one must stay up.
         if self.cluster.serves(&self.victim)
             && self.cluster.representatives.first() != Some(&self.victim)
         {
