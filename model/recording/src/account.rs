@@ -221,6 +221,11 @@ pub struct Account {
 }
 
 impl Account {
+    /// The line of a report on the small cases; `None` if the search had none.
+    pub fn describe_small_cases(&self) -> Option<String> {
+        self.small_cases.describe_search(self.undecided_case.is_some())
+    }
+
     /// The start of the error of an operation whose client command has died.
     pub const CLIENT_ENDED: &str = "the client ended without an answer";
     /// The error of an operation for a node that a fault has ended.

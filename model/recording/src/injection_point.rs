@@ -85,7 +85,7 @@ impl LevelCoverage {
         self.covered = self.covered.saturating_add(other.covered);
     }
 
-    fn describe(self, noun: &str, place: &str) -> String {
+    fn describe(self, noun: &str, place: &str, reason: &str) -> String {
         let all = format_count(self.total, noun);
         let share = match self.covered {
             count if count == self.total && count > 1 => format!("all {all}{place}"),
@@ -94,9 +94,9 @@ impl LevelCoverage {
         match self.tried.saturating_sub(self.covered) {
             0 => share,
             idle if self.tried == self.total => {
-                format!("{share} (the other {} did not act)", format_number(idle))
+                format!("{share} (the other {} {reason})", format_number(idle))
             }
-            idle => format!("{share} ({} more did not act)", format_number(idle)),
+            idle => format!("{share} ({} more {reason})", format_number(idle)),
         }
     }
 }
@@ -120,11 +120,17 @@ impl SmallCaseCoverage {
 
     /// The line for a report; `None` if the search had no small cases.
     pub fn describe(&self) -> Option<String> {
+        self.describe_search(false)
+    }
+
+    /// Like [`describe`](Self::describe), for a search in which some cases may have got no verdict.
+    pub(crate) fn describe_search(&self, has_undecided: bool) -> Option<String> {
+        let reason = if has_undecided { "did not act, or got no verdict" } else { "did not act" };
         let place = format!(" at {}", format_count(self.points, "point"));
-        let singles = self.single_faults.describe("single fault", &place);
+        let singles = self.single_faults.describe("single fault", &place, reason);
         (self.single_faults.total > 0).then(|| match self.pairs.total {
             0 => singles,
-            _ => format!("{singles}; {}", self.pairs.describe("pair", "")),
+            _ => format!("{singles}; {}", self.pairs.describe("pair", "", reason)),
         })
     }
 }
@@ -148,5 +154,13 @@ mod tests {
             assert_eq!(line(counts), Some(format!("{singles}; 340 of 2,900 pairs")));
         }
         assert_eq!(line([0; 3]), None);
+    }
+
+    #[test]
+    fn a_case_without_a_verdict_is_not_said_to_have_had_no_effect() {
+        let single_faults = LevelCoverage { total: 4, tried: 4, covered: 0 };
+        let coverage = SmallCaseCoverage { points: 2, single_faults, ..Default::default() };
+        let line = "0 of 4 single faults at 2 points (the other 4 did not act, or got no verdict)";
+        assert_eq!(coverage.describe_search(true).as_deref(), Some(line));
     }
 }

@@ -121,7 +121,7 @@ fn target_facts(result: &TargetResult) -> Facts {
         facts.push(("note", text.to_owned()));
     }
     if result.verdict == CheckVerdict::Pass {
-        facts.extend(result.account.small_cases.describe().map(|text| ("covered", text)));
+        facts.extend(result.account.describe_small_cases().map(|text| ("covered", text)));
         facts.extend(
             schism::explain::fact_notes(&result.account).iter().map(schism::explain::Note::to_fact),
         );

@@ -199,7 +199,7 @@ pub fn fact_notes(account: &Account) -> Vec<Note> {
 fn covered_cases(account: &Account) -> String {
     let startups = Some(account.startups.len() as u64).filter(|count| *count > 0);
     let startups = startups.map(|count| format_count(count, "startup"));
-    let parts = Vec::from_iter(account.small_cases.describe().into_iter().chain(startups));
+    let parts = Vec::from_iter(account.describe_small_cases().into_iter().chain(startups));
     parts.join("; ")
 }
 
