@@ -632,6 +632,7 @@ fn run_and_count(
     work.count();
     if !is_judged {
         verdict = RunVerdict::Unknown("it was slow to judge, and another case fails".to_owned());
+        worker.tally.account_mut().has_slow_history |= engine.subject.is_undivided(&trace);
     }
     let schedule = shorter.as_ref().unwrap_or(schedule);
     if matches!(verdict, RunVerdict::Unknown(_)) && campaign::is_cancelled() {

@@ -6,9 +6,10 @@ use crate::engine::settings::Settings;
 use crate::engine::subject::Subject;
 use crate::engine::subject::clock::{BudgetClock, Deadline, Stopwatch};
 use crate::engine::subject::running::RunningSchedules;
-use schism_core::campaign::{self, CancelScope, Effort, NextCase, Stuck, TimeLimit};
+use schism_core::campaign::{self, CancelScope, Effort, NextCase, Stuck, StuckIn, TimeLimit};
 use schism_history::error::Error;
-use schism_report::explain::format_count;
+use schism_history::linearizability;
+use schism_report::explain::{SPLIT_ADVICE, format_count};
 use schism_search::any_node::AnyNode;
 use std::time::Duration;
 
@@ -72,7 +73,7 @@ pub(crate) fn run_in_order<W: Send + 'static>(
 ) -> Result<(Vec<W>, Option<u64>), Error> {
     let error = |case, stuck: &_| {
         let (number, schedule) = describe(case);
-        let error = stuck_error(settings, number, stuck);
+        let error = stuck_error(subject, settings, number, stuck);
         let Some(schedule) = schedule else { return error };
         let name = digest_name(&schedule);
         let (_, (label, text)) = write_schedule(subject, settings, ("timeouts", &name), &schedule);
@@ -128,7 +129,12 @@ pub(crate) fn prepare_within_limit(engine: &mut Engine) -> Result<(), Error> {
     Ok(())
 }
 
-fn stuck_error(settings: &Settings, number: u64, stuck: &Stuck) -> Error {
+fn stuck_error(
+    subject: &Subject<AnyNode>,
+    settings: &Settings,
+    number: u64,
+    stuck: &Stuck,
+) -> Error {
     let (seed_option, limit_option) = match settings.command {
         Some(_) => ("--seed ", ""),
         None => ("PROPTEST_RNG_SEED=", "`.case_timeout(..)` or "),
@@ -140,7 +146,15 @@ fn stuck_error(settings: &Settings, number: u64, stuck: &Stuck) -> Error {
         Stuck::Overdue(..) => format!(". {limit_option}SCHISM_CASE_TIMEOUT=120s sets the limit"),
         Stuck::Aborted | Stuck::OutOfMemory(_) => String::new(),
     };
-    Error::new(format!("case {} {stuck}{advice}{seed}", number + 1))
+    let split = match stuck {
+        Stuck::Overdue(_, StuckIn::Property(name))
+            if name == linearizability::PROPERTY && subject.has_own_spec() =>
+        {
+            format!("\n  {:<9} {SPLIT_ADVICE}", "slow")
+        }
+        _ => String::new(),
+    };
+    Error::new(format!("case {} {stuck}{advice}{seed}{split}", number + 1))
 }
 
 /// How long each kind of rerun may take after shrinking, if that is limited.

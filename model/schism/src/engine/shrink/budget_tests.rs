@@ -164,5 +164,6 @@ fn slow_histories_delay_a_report_only_by_some_seconds_of_work() {
     (settings.save, settings.shrink_time_max, settings.shrink_runs_max) = (None, None, None);
     let (checked, work) = Work::measure(|| check.try_run(&mut |_| {}).expect("a valid check"));
     assert!(checked.report.contains("FAILED"), "{}", checked.report);
+    assert!(checked.report.contains("`Spec::part`"), "{}", checked.report);
     assert!(work.judging_steps < 12 * HARD_JUDGING_STEPS, "{}", work.judging_steps);
 }
