@@ -278,11 +278,11 @@ keys! { ROLE_KEYS, RoleKeys {
     /// The [restart policy](#restarts) for a node that exits by itself: `always`, `on-failure`, or `on-failure:3`.
     restart: Option<String> = Words, Role, Spelling(true, "always"), Spelling(false, "no");
     /// The working directory of the node's commands: `{dir}` by default, or that of the image. Without an image, a
-    /// relative path starts at `{here}`.
+    /// relative path starts at `{here}`. Needs virtual time.
     workdir: Option<String> = Text, Role, RemovedWith("image"), ForJobs;
-    /// The signal that asks the node to shut down: `SIGTERM` by default, or that of the image.
+    /// The signal that asks the node to shut down: `SIGTERM` by default, or that of the image. Needs virtual time.
     stop_signal: Option<String> = Text, Role, RemovedWith("image"), ForJobs;
-    /// The time from the stop signal to `SIGKILL`: 10 s by default.
+    /// The time from the stop signal to `SIGKILL`: 10 s by default. Needs virtual time.
     stop_timeout: Option<String> = Time, Role, RemovedWith("image"), ForJobs;
     /// Regular expressions for [log lines that fail the check](crashes.md#fatal-log-lines).
     fatal_log: Option<Vec<String>> = Lines, Role;
