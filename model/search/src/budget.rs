@@ -39,7 +39,7 @@ impl Source {
         let shares: Shares = match (has_single_faults_left, holds_elections) {
             (true, false) => [24, 3, 2, 2, 1],
             (false, false) => [5, 3, 3, 2, 3],
-            (true, true) => [5, 5, 1, 1, 4],
+            (true, true) => [10, 12, 1, 1, 12],
             (false, true) => [2, 6, 1, 1, 6],
         };
         shares[self as usize]

@@ -75,7 +75,9 @@ impl<Op: Clone> Walk<'_, Op> {
             changes = 0;
         }
         self.walk(changes);
-        if limits.faults.is_none() && self.draws.chance(1, 3) {
+        // An ending waits for several failovers, and the heartbeats of programs make that costly.
+        let is_costly = self.scales.election.is_some() && !self.scales.is_cheap;
+        if limits.faults.is_none() && self.draws.chance(1, if is_costly { 12 } else { 3 }) {
             let possible = Ending::possible(self.shape, self.centre);
             self.draws.pick(&possible).into_iter().for_each(|ending| self.add_ending(*ending));
         }
