@@ -8,7 +8,8 @@
 //! The kernel does not depend on the simulator, so its crate has a link to this file.
 
 /// For each version from 1, the format of the schedules that were saved on it. Older formats mean version 1.
-const FORMATS: &[u32] = &[4, 5, 6, 7, 8, 9];
+/// No release has written format 10.
+const FORMATS: &[u32] = &[4, 5, 6, 7, 8, 9, 11];
 
 /// How a behaviour relates to the one that it has replaced.
 enum Change {
