@@ -1,5 +1,5 @@
-//! Holds the promises of the releases 0.1.0 (commit 94f1047), 22b530b, 9efb278, d260cd2, 97a570e, cbf42aea and 37143d7d:
-//! programs that were written against them keep working, and files that they wrote or read still open.
+//! Holds the promises of the releases 0.1.0 (commit 94f1047), 22b530b, 9efb278, d260cd2, 97a570e, cbf42aea, 37143d7d and
+//! d76bcea7: programs that were written against them keep working, and files that they wrote or read still open.
 //!
 //! Never edit the programs and files in `released/`. If one fails, the product has broken a promise.
 //! They allow additions, and they depend neither on the wording of reports, nor on the cases that
@@ -26,6 +26,7 @@ mod release_97a570e;
 mod release_9efb278;
 mod release_cbf42aea;
 mod release_d260cd2;
+mod release_d76bcea7;
 mod state_machine;
 mod store;
 mod stored_files;

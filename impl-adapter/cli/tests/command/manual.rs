@@ -62,9 +62,10 @@ fn former_topics_still_print_a_page_or_a_section() {
 }
 
 /// The topics of each release that had `schism docs`. A row has a page and its anchors, or the path of an example.
-const RELEASED_TOPICS: [&str; 2] = [
+const RELEASED_TOPICS: [&str; 3] = [
     include_str!("../../../../tests/released/release_cbf42aea/topics.tsv"),
     include_str!("../../../../tests/released/release_37143d7d/topics.tsv"),
+    include_str!("../../../../tests/released/release_d76bcea7/topics.tsv"),
 ];
 
 #[test]

@@ -34,9 +34,12 @@ fn no_command_passes_a_schedule_that_fails_with_an_earlier_timing() {
     };
     write("proptest-regressions/my.toml/old.schedule", "");
     target.expect("check my.toml --cases 1 --seed 1", 3, HINT);
-    for (version, code, text) in
-        [("", 1, HINT), ("version 5", 1, "FAILED"), ("version 6", 0, "passed")]
-    {
+    for (version, code, text) in [
+        ("", 1, HINT),
+        ("version 5", 1, "FAILED"),
+        ("version 6", 0, "passed"),
+        ("version 7", 0, "passed"),
+    ] {
         write("steps", version);
         target.expect("replay steps --target my.toml", code, text);
     }

@@ -12,8 +12,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The directories of the releases in `tests/released/files`, the oldest first.
-const RELEASES: [&str; 7] =
-    [".", "22b530b", "9efb278", "d260cd2", "97a570e", "cbf42aea", "37143d7d"];
+const RELEASES: [&str; 8] =
+    [".", "22b530b", "9efb278", "d260cd2", "97a570e", "cbf42aea", "37143d7d", "d76bcea7"];
 
 fn in_repository(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path)

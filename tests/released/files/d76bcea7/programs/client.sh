@@ -1,0 +1,1 @@
+while read -r _; do echo "{\"ok\": 1}"; done
