@@ -63,6 +63,11 @@ impl Behaviour for Scripted {
 
 /// The failure of three nodes that follow a script, with its explanation; empty if they pass.
 fn result(parts: &[&[(u32, Step)]], denied: Option<WarningKind>) -> String {
+    result_on("", parts, denied)
+}
+
+/// Like [`result`], with further words in the header of the schedule.
+fn result_on(header: &str, parts: &[&[(u32, Step)]], denied: Option<WarningKind>) -> String {
     let script = parts.concat();
     let mut check = check(move |io: &mut Io<Store>| {
         for (position, (node, _)) in (0..).zip(&script) {
@@ -75,7 +80,7 @@ fn result(parts: &[&[(u32, Step)]], denied: Option<WarningKind>) -> String {
     if let Some(kind) = denied {
         check = check.warning(kind, WarningLevel::Deny);
     }
-    let schedule = "nodes 3 quiet linger 3s settle 5s; @0ms c0 -> n1 get k1"
+    let schedule = format!("nodes 3 quiet {header} linger 3s settle 5s; @0ms c0 -> n1 get k1")
         .parse()
         .expect("a valid schedule");
     match check.into_cases().expect("a valid check").judge(&schedule) {
@@ -155,7 +160,7 @@ fn a_vote_for_an_older_log_is_a_warning() {
 }
 
 #[test]
-fn a_commit_of_an_earlier_term_is_a_warning_unless_all_nodes_have_the_entry() {
+fn a_commit_of_an_earlier_term_is_a_warning_unless_all_voters_have_the_entry() {
     let commit =
         |steps| result(&[ELECTED, STORED, ELECTED_AGAIN, steps], Some(WarningKind::OldTermCommit));
     assert_eq!(commit(&[(1, Append(2, 2)), (2, Append(2, 2)), (1, Commit(2))]), "");
@@ -165,6 +170,34 @@ fn a_commit_of_an_earlier_term_is_a_warning_unless_all_nodes_have_the_entry() {
         "no old-term-commit: n1 was the first to commit index 1, which has the earlier term 1, without an entry of \
          its own term 2."
     );
+}
+
+#[test]
+fn only_a_node_that_may_vote_can_overwrite_an_entry_of_an_earlier_term() {
+    let configured = |index, config| Report(Fact::Configured { index, config });
+    let with_learner =
+        Config { voters: NodeSet(0b011), learners: NodeSet(0b100), ..Config::default() };
+    let promoted = Config { voters: NodeSet(0b111), ..Config::default() };
+    let is_reported = |first, pending: &[(u32, Step)]| {
+        let start = [1, 2, 3].map(|node| (node, configured(0, first)));
+        let steps = [&start[..], ELECTED, STORED, pending, ELECTED_AGAIN, &[(1, Commit(1))]];
+        let found = result(&steps, Some(WarningKind::OldTermCommit));
+        assert!(found.is_empty() || found.starts_with("no old-term-commit"), "{found}");
+        !found.is_empty()
+    };
+    assert!(!is_reported(with_learner, &[]));
+    assert!(is_reported(promoted, &[]));
+    assert!(is_reported(Config { outgoing: NodeSet(0b111), ..with_learner }, &[]));
+    assert!(is_reported(with_learner, &[(1, Append(2, 1)), (1, configured(2, promoted))]));
+}
+
+#[test]
+fn two_leaders_keep_the_name_that_an_earlier_version_gave_them() {
+    let script = [(1, Vote(1, 1)), (2, Vote(1, 2)), (3, Vote(1, 3)), (1, Lead), (2, Lead)];
+    for (header, text) in [("version 5", "n1 and n2 were both"), ("version 6", "n1 was elected")] {
+        let found = result_on(header, &[&script], None);
+        assert!(found.starts_with(&format!("reference: {text}")), "{header}: {found}");
+    }
 }
 
 #[test]

@@ -15,6 +15,7 @@ use schism_core::fact::{Accuracy, Config, Entry, Fact, Field, MemberFact, NodeSe
 use schism_core::fault::NamedNode;
 pub use schism_core::group::intern;
 use schism_core::group::{GroupReport, name_of};
+use schism_core::kernel_version::{KernelBehaviour, KernelVersion};
 use schism_core::node::Role;
 use schism_history::history::History;
 use schism_history::id::{NodeId, RequestId};
@@ -28,6 +29,14 @@ const GROUPS_MAX: usize = 1_000;
 const GROUP_LENGTH_MAX: usize = 255;
 /// The name of the entry in an account which says that the fact `exact` had no effect.
 pub const UNUSED_EXACT: &str = "exact in real time";
+
+/// The names that were free for the user's own facts in earlier versions, each with a correction of the first version
+/// that reserves it.
+const LATER_NAMES: [(&str, KernelBehaviour); 3] = [
+    ("change-proposed", KernelBehaviour::RecurringAnswers),
+    ("follower-matched", KernelBehaviour::RecurringAnswers),
+    ("log-truncated", KernelBehaviour::RecurringAnswers),
+];
 
 /// `None` stands for the facts without a replication group.
 type GroupName = Option<&'static str>;
@@ -55,6 +64,7 @@ pub struct FactReader {
     /// Whether any fact without a group has named a leader.
     pub has_leaders: bool,
     accuracy_max: Accuracy,
+    version: KernelVersion,
 }
 
 /// One node, over all of its lives.
@@ -171,7 +181,14 @@ impl FactReader {
             highest_term: 0,
             has_leaders: false,
             accuracy_max,
+            version: KernelVersion::LATEST,
         }
+    }
+
+    /// Reads the facts of a schedule with this version. The names that later versions reserve are the user's own.
+    #[must_use]
+    pub fn on_version(self, version: KernelVersion) -> FactReader {
+        FactReader { version, ..self }
     }
 
     /// Notes that a node starts. See [`HostState::has_logged_facts`](schism_core::fault::HostState::has_logged_facts).
@@ -271,6 +288,9 @@ impl FactReader {
         line: &ReportedFact,
         record: &mut Record<'_, S>,
     ) -> Result<Reading, String> {
+        if LATER_NAMES.iter().any(|(name, since)| *name == line.name && !self.version.has(*since)) {
+            return Ok(Reading { facts: vec![self.custom_fact(line)?], ..Reading::default() });
+        }
         self.note_unused_parts(line, record.remarks);
         self.group = self.group_of(id, line)?;
         let (is_judged, old_role) =
@@ -417,7 +437,7 @@ impl FactReader {
             }
             name => Some(match fields.member_fact(name)? {
                 Some(fact) => Fact::Member(fact),
-                None => Fact::Custom { name: self.own_fact(name)?, values: fields.first_numbers() },
+                None => self.custom_fact(line)?,
             }),
         })
     }
@@ -576,6 +596,11 @@ impl FactReader {
         let unpadded = || self.requests.get(text.split(':').next()?.trim());
         let index = (*self.requests.get(text.trim()).or_else(unpadded)?)?;
         Some(history.operations[index].request)
+    }
+
+    fn custom_fact(&mut self, line: &ReportedFact) -> Result<Fact, String> {
+        let values = Fields(&line.fields).first_numbers();
+        Ok(Fact::Custom { name: self.own_fact(&line.name)?, values })
     }
 
     fn own_fact(&mut self, name: &str) -> Result<&'static str, String> {

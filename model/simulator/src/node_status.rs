@@ -88,7 +88,13 @@ impl<N: Node> Simulator<'_, N> {
         if fact.is_detail() {
             // Detailed facts don't count as events and are not hashed, so recording them does not
             // change the run.
-            if self.trace.recording.detailed_facts || !fact.is_model_step() {
+            let is_wanted = match fact {
+                // Schedules of format 8 and earlier were saved without it. The check that it turns on would rename
+                // their failures.
+                Fact::FixedMembers => !self.run_options().lacks_progress_rules,
+                _ => self.trace.recording.detailed_facts || !fact.is_model_step(),
+            };
+            if is_wanted {
                 self.push_fact(node, fact);
             }
             return;

@@ -120,7 +120,7 @@ impl<N: Node> Run<'_, '_, N> {
 }
 
 impl<N: Node> Simulator<'_, N> {
-    fn run_options(&self) -> RunOptions {
+    pub(super) fn run_options(&self) -> RunOptions {
         self.processes.first().map(|it| it.io.host.options).unwrap_or_default()
     }
 

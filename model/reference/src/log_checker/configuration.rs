@@ -418,6 +418,20 @@ impl<K: ListKind> LogChecker<K> {
         })
     }
 
+    /// Whether a node may vote in a later election: it is a voter in the last configuration that is known to be
+    /// committed, or in any after that.
+    pub(super) fn may_vote(&self, node: usize) -> bool {
+        let (id, records) = (NodeId::from_index(node), &self.configs.records);
+        if records.is_empty() {
+            return self.first_voters.is_none_or(|voters| voters.contains(id));
+        }
+        let is_committed =
+            |it: &&ConfigRecord| !it.not_applied && it.index <= self.committed.len() as u64;
+        let since = records.iter().rev().find(is_committed).map_or(0, |it| it.index);
+        let mut possible = records.iter().filter(|it| it.index >= since);
+        possible.any(|it| it.config.voters.contains(id) || it.config.outgoing.contains(id))
+    }
+
     /// The index of the configuration that a node uses, if it is known.
     pub(super) fn configuration_index(&self, node: usize) -> Option<u64> {
         self.nodes[node].config_usage.current.map(|(index, _)| index)

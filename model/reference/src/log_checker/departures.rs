@@ -165,11 +165,11 @@ impl Finder {
         if may_count_replicas(term, of_entry) {
             return None;
         }
-        // An entry that all nodes have is safe, and a node with inexact facts may have committed it earlier.
+        // An entry that all voters have is safe, and a node with inexact facts may have committed it earlier.
         let id = self.checker.nodes[node].log.id_at(index);
         let lacks_it = |other: usize| {
             let log = &self.checker.nodes[other].log;
-            !log.is_unknown(index) && log.id_at(index) != id
+            self.checker.may_vote(other) && !log.is_unknown(index) && log.id_at(index) != id
         };
         let is_unsafe = self.checker.replicas().any(lacks_it)
             && self.checker.replicas().all(|other| self.checker.is_exact(other));

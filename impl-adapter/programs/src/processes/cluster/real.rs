@@ -289,7 +289,7 @@ impl RealCluster {
         let addresses: Vec<_> =
             (1..=schedule.nodes).map(|node| links.host(NodeId(node)).into()).collect();
         let hosts = RealHosts {
-            facts: RealFacts::new(&addresses, &system),
+            facts: RealFacts::new(&addresses, &system, schedule.kernel()),
             prepared,
             launcher,
             folder: folder.to_owned(),

@@ -5,6 +5,7 @@ use crate::processes::system::{FactPatterns, MatchedPatterns, Topology};
 use schism::fact::{Accuracy, ReportedFact};
 use schism::fact_reader::{FactReader, Leadership, Reading, Record};
 use schism::history::History;
+use schism::kernel_version::KernelVersion;
 use schism::trace::Remarks;
 use schism::{Node, NodeId, Spec, Time};
 use schism_linux_node::FactFile;
@@ -87,9 +88,14 @@ impl Tail {
 }
 
 impl RealFacts {
-    pub(super) fn new(addresses: &[IpAddr], system: &Topology) -> RealFacts {
+    pub(super) fn new(
+        addresses: &[IpAddr],
+        system: &Topology,
+        version: KernelVersion,
+    ) -> RealFacts {
         let mut reader =
-            FactReader::new(addresses.iter().copied().map(Some), &[], Accuracy::Durable);
+            FactReader::new(addresses.iter().copied().map(Some), &[], Accuracy::Durable)
+                .on_version(version);
         for node in (0..addresses.len()).map(NodeId::from_index) {
             reader.set_default_group(node, system.group_of_facts(node));
         }
