@@ -40,14 +40,19 @@ pub(super) struct Translation {
     pub secret_files: Vec<PathBuf>,
     /// The errors of each service, under the key `services.NAME`. A target file can still leave it out.
     pub errors: KeyErrors,
+    /// Those that Compose has printed.
+    pub warnings: KeyErrors,
 }
 
 pub(super) fn read(path: &Path) -> Result<Translation, KeyErrors> {
-    let project = read_project(path).map_err(|error| KeyErrors::new("", error))?;
+    let (project, warnings) = read_project(path).map_err(|error| KeyErrors::new("", error))?;
     let mut translation = translate(&project, path.parent().unwrap_or(path))?;
     let overrides = ["override.yaml", "override.yml"].map(|ending| path.with_extension(ending));
     for file in overrides.iter().filter(|file| !is_json(path) && file.is_file()) {
         translation.left_out.push(format!("the changes of {}", file.display()));
+    }
+    for warning in warnings {
+        translation.warnings.add(KeyErrors::new("", format!("Compose says: {warning}")));
     }
     Ok(translation)
 }

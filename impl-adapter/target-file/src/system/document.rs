@@ -82,8 +82,13 @@ impl Lookup<'_> {
         let file = Location { file: path.display().to_string(), line: None };
         let unreadable = |text: String| KeyErrors::new("", text).at(&file);
         if compose::is_compose_file(path) && path.is_file() {
-            let compose::Translation { keys, left_out, secret_files, errors: of_services } =
-                compose::read(path).map_err(|it| it.at(&file))?;
+            let compose::Translation {
+                keys,
+                left_out,
+                secret_files,
+                errors: of_services,
+                warnings,
+            } = compose::read(path).map_err(|it| it.at(&file))?;
             let Canonical { values, mut errors, .. } = Canonical::of_file(keys);
             errors.add(of_services.at(&file));
             let paths = values.keys().map(|path| location_path(path)).chain([String::new()]);
@@ -93,6 +98,7 @@ impl Lookup<'_> {
                 keys,
                 locations,
                 errors,
+                warnings: warnings.at(&file),
                 left_out,
                 secret_files,
                 ..Document::default()

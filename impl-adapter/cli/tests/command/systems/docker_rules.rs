@@ -425,6 +425,18 @@ fn init_claims_resets_and_moves_for_a_compose_file() {
 
 #[test]
 #[ignore = "needs Compose"]
+fn soak_the_warnings_of_compose_are_passed_on() {
+    let target = with_image("extends = 'compose.yaml'", &[], "");
+    let service = "image: 'small:1', command: sleep 9999, environment: {A: '${NEVER_SET}'}";
+    target.write("compose.yaml", &format!("services: {{api: {{{service}}}}}"));
+    target.write("steps", "nodes 1 quiet version 7");
+    for (command, code) in [("show my.toml", 0), ("replay steps --target my.toml", 3)] {
+        target.expect(command, code, "Compose says: The \"NEVER_SET\" variable is not set");
+    }
+}
+
+#[test]
+#[ignore = "needs Compose"]
 fn soak_a_hand_over_has_all_files_of_a_compose_project() {
     let target = with_image("extends = 'compose.yaml'", &[], "");
     let service = "extends: {file: parts/base.yaml, service: base}, env_file: settings, secrets: [key], configs: [own]";

@@ -4,9 +4,9 @@ use super::project::Project;
 use crate::sources::{existing, read_text};
 use schism::check::env_var;
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 
 /// The commands that can print a Compose file as JSON.
 const COMPOSE_COMMANDS: [&[&str]; 2] = [&["docker", "compose"], &["docker-compose"]];
@@ -18,7 +18,7 @@ pub(in crate::system) fn is_compose_file(path: &Path) -> bool {
 }
 
 /// The output of `compose config` with these options.
-fn print_config(path: &Path, options: &[&str]) -> Result<Vec<u8>, String> {
+fn print_config(path: &Path, options: &[&str]) -> Result<Output, String> {
     let path = std::path::absolute(path).map_err(|error| error.to_string())?;
     for words in COMPOSE_COMMANDS {
         let command = || {
@@ -31,7 +31,7 @@ fn print_config(path: &Path, options: &[&str]) -> Result<Vec<u8>, String> {
         };
         let output = command().arg("--file").arg(&path).arg("config").args(options).output();
         match output {
-            Ok(output) if output.status.success() => return Ok(output.stdout),
+            Ok(output) if output.status.success() => return Ok(output),
             // Docker may lack its plugin, and Compose 1 knows no JSON.
             Ok(output)
                 if command()
@@ -54,10 +54,21 @@ fn mentions_json(help: &[u8]) -> bool {
     String::from_utf8_lossy(help).contains("--format")
 }
 
-pub(super) fn read_project(path: &Path) -> Result<Project, String> {
-    let bytes = match is_json(path) {
-        true => std::fs::read(path).map_err(|it| it.to_string())?,
-        false => print_config(path, &["--format", "json"])?,
+/// The different messages that Compose has logged, without their times and levels.
+pub(super) fn parse_warnings(log: &str) -> BTreeSet<String> {
+    let message = |line: &str| {
+        let quoted = line.split_once(" msg=").map(|(_, text)| text);
+        let text = quoted.and_then(|text| serde_json::from_str::<String>(text).ok());
+        crate::printable(text.as_deref().or(quoted).unwrap_or(line))
+    };
+    log.lines().map(str::trim).filter(|line| !line.is_empty()).map(message).collect()
+}
+
+/// Also returns the warnings of Compose, such as that about a variable which is not set.
+pub(super) fn read_project(path: &Path) -> Result<(Project, BTreeSet<String>), String> {
+    let (bytes, log) = match is_json(path) {
+        true => (std::fs::read(path).map_err(|it| it.to_string())?, Vec::new()),
+        false => print_config(path, &["--format", "json"]).map(|it| (it.stdout, it.stderr))?,
     };
     let text = String::from_utf8(bytes).map_err(|_| "it is not UTF-8 text: save it as UTF-8")?;
     // The output keeps each `$` doubled, so that Compose could read it again.
@@ -72,12 +83,12 @@ pub(super) fn read_project(path: &Path) -> Result<Project, String> {
             resource.content = env_var(name).or_else(|| read_variable(path, name));
         }
     }
-    Ok(project)
+    Ok((project, parse_warnings(&String::from_utf8_lossy(&log))))
 }
 
 /// The value of a variable in the project's `.env`.
 fn read_variable(path: &Path, name: &str) -> Option<String> {
-    let all = String::from_utf8(print_config(path, &["--environment"]).ok()?).ok()?;
+    let all = String::from_utf8(print_config(path, &["--environment"]).ok()?.stdout).ok()?;
     all.lines().find_map(|line| Some(line.strip_prefix(name)?.strip_prefix('=')?.to_owned()))
 }
 
@@ -141,7 +152,8 @@ pub(in crate::system) fn inputs_of(path: &Path) -> (Vec<PathBuf>, BTreeMap<Strin
     }
     // Older versions of Compose lack the last option.
     let json = print_config(path, &["--format", "json", "--no-env-resolution"]);
-    let json = json.or_else(|_| print_config(path, &["--format", "json"])).unwrap_or_default();
+    let json = json.or_else(|_| print_config(path, &["--format", "json"]));
+    let json = json.map(|output| output.stdout).unwrap_or_default();
     let json: Value = serde_json::from_slice(&json).unwrap_or_default();
     let services = json["services"].as_object().into_iter().flat_map(serde_json::Map::values);
     let entries = services.filter_map(|service| service["env_file"].as_array()).flatten();

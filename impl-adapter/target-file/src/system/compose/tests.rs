@@ -284,3 +284,11 @@ fn the_changes_to_a_job_are_named() {
     let left_out = read_services(&services).expect("it is valid").left_out;
     assert_eq!(left_out, ["the restarts of the job seed after a success", "`healthcheck` of seed"]);
 }
+
+#[test]
+fn each_warning_of_compose_is_kept_once() {
+    let unset = r#"level=warning msg="The \"A\" variable is not set.""#;
+    let log = format!("time=\"1\" {unset}\r\ntime=\"2\" {unset}\n\nanother format\n");
+    let found = Vec::from_iter(super::reader::parse_warnings(&log));
+    assert_eq!(found, ["The \"A\" variable is not set.", "another format"]);
+}
