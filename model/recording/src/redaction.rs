@@ -129,9 +129,9 @@ fn hide_in_remarks(remarks: &mut Remarks, secrets: &Secrets) {
 
 fn hide_in_checks(checks: &mut OwnChecks, secrets: &Secrets) {
     checks.failed_tests.iter_mut().for_each(|name| secrets.hide_in_name(name));
-    for mut name in std::mem::take(&mut checks.decided_tests) {
-        secrets.hide_in_name(&mut name);
-        checks.decided_tests.insert(name);
+    for mut test in std::mem::take(&mut checks.listed_tests) {
+        secrets.hide_in_name(&mut test.name);
+        checks.listed_tests.insert(test);
     }
     for (mut name, is_reached) in std::mem::take(&mut checks.conditions) {
         secrets.hide_in_assertion(&mut name);

@@ -276,6 +276,15 @@ pub struct FaultHit {
     pub targets: BTreeSet<String>,
 }
 
+/// A test in the report of a test command.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct ListedTest {
+    pub command: String,
+    pub name: String,
+    /// Whether it has not run, or its result does not count.
+    pub is_skipped: bool,
+}
+
 /// The results of the assertions and the test commands of one run.
 #[derive(Clone, Default, Debug)]
 pub struct OwnChecks {
@@ -289,8 +298,8 @@ pub struct OwnChecks {
     pub healthy_nodes: u64,
     /// The tests that the failed command names, if it is a test suite.
     pub failed_tests: Vec<String>,
-    /// The tests in TAP or JUnit XML that have passed, or that have made their command fail.
-    pub decided_tests: BTreeSet<String>,
+    /// The tests in TAP or JUnit XML that have passed, have made their command fail, or were skipped.
+    pub listed_tests: BTreeSet<ListedTest>,
     /// The kinds of request that tests have sent before the last fault, each with whether one had succeeded by then.
     pub early_requests: std::collections::BTreeMap<String, bool>,
     /// Whether such a request has made a service write a file or call another service.

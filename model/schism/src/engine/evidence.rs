@@ -7,6 +7,7 @@ pub(crate) mod earlier_versions;
 pub(crate) mod ending_gaps;
 pub(crate) mod fix_evidence;
 mod instrumentation;
+mod test_results;
 pub(crate) mod warnings;
 
 use super::subject::Subject;

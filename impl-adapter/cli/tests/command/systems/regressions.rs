@@ -144,3 +144,84 @@ fn a_fix_needs_the_result_of_the_test_that_failed() {
         run((status, now), "schism replay prop*/x.toml/*.schedule --no-neighbours", code, text);
     }
 }
+
+/// A JUnit report. Each word is the name of a test, after `!` if it fails, and after `-` if it is skipped.
+fn junit_report(tests: &str) -> String {
+    let case = |word: &str| match word.split_at(1) {
+        ("!", name) => format!("<testcase name='{name}'><failure/></testcase>"),
+        ("-", name) => format!("<testcase name='{name}'><skipped/></testcase>"),
+        _ => format!("<testcase name='{word}'/>"),
+    };
+    format!("<testsuite>{}</testsuite>", tests.split(' ').map(case).collect::<String>())
+}
+
+/// The same in TAP.
+fn tap_report(tests: &str) -> String {
+    let point = |word: &str| match word.split_at(1) {
+        ("!", name) => format!("not ok - {name}\n"),
+        ("-", name) => format!("ok - {name} # SKIP\n"),
+        _ => format!("ok - {word}\n"),
+    };
+    tests.split(' ').map(point).collect()
+}
+
+/// Saves the failure of a suite with the report `before`, and edits the file with a script for `sed`. Then replays it
+/// on another system with each of the other reports.
+fn replay_with_reports(
+    name: &str,
+    write: fn(&str) -> String,
+    (before, edit): (&str, &str),
+    later: &[(&str, i32, &str)],
+) {
+    let folder = Folder::new(name);
+    let run = |seconds: u32, tests: &str, command: &str, code, text| {
+        let keys = "nodes = 1\nready = 'true'\ntests = 'tests'";
+        folder.file("x.toml", &format!("{keys}\nstart = 'sleep {seconds}'"));
+        let status = u8::from(tests.contains('!'));
+        let script = format!("#!/bin/sh\ncat <<END\n{}\nEND\nexit {status}\n", write(tests));
+        folder.file("finally_suite", &script);
+        let install = "mkdir -p tests; chmod +x finally_*; mv finally_* tests";
+        expect(&folder, &format!("{install}; {command}"), code, text);
+    };
+    run(9999, before, &format!("{CHECK} x.toml"), 1, "finally_suite failed");
+    // The reports are part of the test command, so its digest would already rule out a fix.
+    expect(
+        &folder,
+        &format!("sed -e '/^# system/d' -e '{edit}' prop*/x.toml/*.schedule >a.schedule"),
+        0,
+        "",
+    );
+    for (tests, code, text) in later {
+        run(9998, tests, "schism replay a.schedule --no-neighbours", *code, text);
+    }
+}
+
+#[test]
+fn the_pass_of_another_variant_of_a_test_is_no_fix() {
+    let (lacks, fixed) = ("lacks a result of the test `pay", "passes now");
+    for write in [junit_report, tap_report] {
+        let later = [
+            ("-pay pay", 3, lacks),
+            ("pay", 3, "lacks 1 of the 2 tests with the name `pay`"),
+            ("pay -pay", 0, fixed),
+        ];
+        replay_with_reports("namesakes", write, ("!pay pay", ""), &later);
+    }
+}
+
+#[test]
+fn the_pass_of_a_test_is_no_fix_if_a_subtest_is_newly_skipped() {
+    let later = [
+        ("pay -pay/a pay/b -pay/c", 3, "`pay/a`, which is skipped"),
+        ("pay pay/a pay/b -pay/c", 0, "passes now"),
+    ];
+    replay_with_reports("subtests", junit_report, ("!pay !pay/a pay/b -pay/c", ""), &later);
+}
+
+#[test]
+fn an_earlier_name_without_parameters_needs_all_variants() {
+    let as_format_8 = "/^# checks/d; s/^# format .*/# format 8/";
+    let later =
+        [("-pay[a] pay[b]", 3, "`pay[a]`, which is skipped"), ("pay[a] pay[b]", 0, "passes now")];
+    replay_with_reports("parameters", junit_report, ("!pay", as_format_8), &later);
+}

@@ -23,6 +23,7 @@ const NAMESAKES: &str = "(several tests with one name; to tell them apart, print
                          and nextest's `junit.path` write it)";
 
 /// A test, as one format reports it.
+#[derive(Clone)]
 struct NamedTest {
     /// The names of its suites, from the outermost, each followed by the [`SEPARATOR`].
     suites: String,
@@ -104,6 +105,7 @@ fn remove_known(tests: &mut Vec<NamedTest>, better: &[NamedTest]) {
 pub(super) struct ExactResults {
     pub passed: BTreeSet<String>,
     pub failed: BTreeSet<String>,
+    pub skipped: BTreeSet<String>,
 }
 
 impl ExactResults {
@@ -112,13 +114,14 @@ impl ExactResults {
         let has_tap = output
             .lines()
             .any(|line| line.trim_start().trim_start_matches("not ").starts_with("ok"));
-        let [passed, failed] = if has_tap { tap::read(&reports.rest)? } else { Default::default() };
-        let [mut passed, mut failed]: [BTreeSet<String>; 2] =
-            [(reports.passed, passed), (reports.failed, failed)]
+        let [passed, failed, skipped] =
+            if has_tap { tap::read(&reports.rest)? } else { Default::default() };
+        let [mut passed, mut failed, skipped]: [BTreeSet<String>; 3] =
+            [(reports.passed, passed), (reports.failed, failed), (reports.skipped, skipped)]
                 .map(|(xml, tap)| xml.iter().chain(&tap).map(NamedTest::full_name).collect());
         failed.remove(tap::UNFINISHED);
         passed.retain(|name| !failed.contains(name));
-        Ok(ExactResults { passed, failed })
+        Ok(ExactResults { passed, failed, skipped })
     }
 }
 
@@ -135,7 +138,7 @@ impl SuiteOutput {
         let junit::Reports { failed, rest, summary, .. } = junit::read(output)?;
         let console::Console { summaries, details, has_namesakes } = console::read(&rest);
         let has_reports = !failed.is_empty();
-        let [_, failed_in_tap] = tap::read(&rest)?;
+        let [_, failed_in_tap, _] = tap::read(&rest)?;
         let mut tests: Vec<NamedTest> = Vec::new();
         for mut of_format in [failed, failed_in_tap, summaries, details] {
             remove_known(&mut of_format, &tests);

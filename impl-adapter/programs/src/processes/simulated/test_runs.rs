@@ -10,6 +10,7 @@ use schism::explain::format_duration;
 use schism::fault::TestKind;
 use schism::quote::shorten;
 use schism::seed::Seed;
+use schism::trace::ListedTest;
 use schism::trace::TEST_PROPERTY;
 use schism::verdict::{Failure, Violation};
 use schism_linux_kernel::{Ending, Input, Job, JobId, JobKind, JobRoot, START_VARIABLE};
@@ -84,8 +85,8 @@ pub(super) struct TestRuns {
     /// Whether a command has not ended by itself.
     pub has_killed: bool,
     pub succeeded: u64,
-    /// See [`OwnChecks::decided_tests`](schism::trace::OwnChecks::decided_tests).
-    pub decided_tests: BTreeSet<String>,
+    /// See [`OwnChecks::listed_tests`](schism::trace::OwnChecks::listed_tests).
+    pub listed_tests: BTreeSet<ListedTest>,
     pub account: Account,
 }
 
@@ -241,10 +242,15 @@ impl TestRuns {
 
     /// Notes the tests that the output of a command names.
     fn note_results(&mut self, command: &str, result: &TestResult, exact: ExactResults) {
-        let ExactResults { passed, failed } = exact;
-        self.decided_tests.extend(passed);
+        let ExactResults { passed, failed, skipped } = exact;
+        let mut list = |names: BTreeSet<String>, is_skipped| {
+            let test = |name| ListedTest { command: command.to_owned(), name, is_skipped };
+            self.listed_tests.extend(names.into_iter().map(test));
+        };
+        list(passed, false);
+        list(skipped, true);
         match result {
-            TestResult::Failed(..) => self.decided_tests.extend(failed),
+            TestResult::Failed(..) => list(failed, false),
             // The status decides, because a command may repeat a test until it passes.
             TestResult::Succeeded if !failed.is_empty() => {
                 let what = format!("the failed tests in the output of {command}");

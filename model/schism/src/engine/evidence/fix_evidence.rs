@@ -4,6 +4,7 @@
 
 use super::account::{count_facts, kind_of, needs_of_run, run_account};
 use super::instrumentation::{UNDEFINED_BEHAVIOUR, instrumentation};
+use super::test_results::{RESULT, missing_result, result_comments};
 use crate::engine::subject::Subject;
 use schism_core::availability::AVAILABLE;
 use schism_core::fact::Fact;
@@ -29,7 +30,7 @@ use schism_search::saved_failure::{SavedFailure, fields};
 use std::collections::BTreeSet;
 
 /// The comments of a saved failure that name an input of its property, and an action that failed in its own run.
-const NEEDS: &str = "needs";
+pub(super) const NEEDS: &str = "needs";
 const FAILED_ACTION: &str = "failed-action";
 /// The comment with the number of replication groups that reported facts for the failed clause. Their names can be random.
 const NEEDS_GROUPS: &str = "needs-groups";
@@ -40,8 +41,6 @@ const FOUND_BY: &str = "found-by";
 const SUCCESS: &str = "a successful ";
 /// The parts of the entry for a kind of request that the service has only rejected: the status, and the kind.
 const REJECTION: [&str; 2] = ["a success or the status ", " for "];
-/// The start of the entry for a test that TAP or JUnit XML names.
-const RESULT: &str = "a result of the test ";
 /// The record has at most this number of kinds of request.
 const REQUESTS_MAX: usize = 12;
 /// The start of the entry for a sanitizer, and the entry with which earlier releases named any.
@@ -65,7 +64,7 @@ fn detector<'a>(failure: &Failure, trace: &'a Trace<AnyNode>) -> Option<&'a Dete
 }
 
 /// The name of the test command that has found a failure.
-fn failed_command(failure: &Failure) -> Option<&str> {
+pub(super) fn failed_command(failure: &Failure) -> Option<&str> {
     failure.wide_clause().strip_suffix(" fails").filter(|_| failure.property == TEST_PROPERTY)
 }
 
@@ -191,7 +190,9 @@ pub(crate) fn evidence_comments(
     let needs = needs.map(|input| format!("# {NEEDS}  {input}\n"));
     let failed = trace.remarks.account.of(Topic::Action).filter(|(_, it)| it.completed < it.tried);
     let groups = count_judged_logs(failure, trace);
-    needs
+    result_comments(failure, trace)
+        .into_iter()
+        .chain(needs)
         .chain((groups > 1).then(|| format!("# {NEEDS_GROUPS} {groups}\n")))
         .chain(failed.map(|(name, _)| format!("# {FAILED_ACTION} {name}\n")))
         .chain(finder)
@@ -234,7 +235,8 @@ pub(crate) fn missing_check(
     }
     let account = run_account(trace);
     let rejection = || fields(&saved.text, NEEDS).find(|it| has_other_errors(it, &account));
-    let input = missing_input(subject, (saved, failure), trace);
+    let input = missing_result((saved, failure), trace)
+        .or_else(|| missing_input(subject, (saved, failure), trace));
     let contact =
         || fields(&saved.text, NEEDS).find(|it| *it == CONTACT && !has_contact(failure, trace));
     if let Some(input) = input.as_deref().or_else(rejection).or_else(contact) {
@@ -356,16 +358,6 @@ fn inputs(subject: &Subject<AnyNode>, failure: &Failure, trace: &Trace<AnyNode>)
         {
             vec![EVALUATION.to_owned()]
         }
-        TEST_PROPERTY => {
-            let decided = &trace.remarks.own_checks.decided_tests;
-            let is_decided = |test: &str, name: &String| {
-                may_be_same_name(name, test)
-                    || failure.without_detail().with_detail(name).extends_test_name_of(failure)
-            };
-            let test =
-                failure.detail().filter(|test| decided.iter().any(|it| is_decided(test, it)));
-            Vec::from_iter(test.map(|test| format!("{RESULT}`{test}`")))
-        }
         _ => detector(failure, trace).map(|it| it.uses.clone()).unwrap_or_default(),
     }
 }
@@ -386,7 +378,7 @@ fn missing_input(
 ) -> Option<String> {
     // The explanation at the top of a file can have a line that begins with the same word.
     let is_entry = |it: &&str| {
-        it.trim_start_matches(SUCCESS).trim_start_matches(RESULT).starts_with('`')
+        it.trim_start_matches(SUCCESS).starts_with('`')
             || [EVALUATION, SANITIZER].contains(it)
             || it.starts_with(BUILD) && it.ends_with("Sanitizer")
     };

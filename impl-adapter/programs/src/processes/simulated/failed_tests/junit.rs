@@ -10,6 +10,7 @@ use roxmltree::{Document, Node};
 pub(super) struct Reports {
     pub passed: Vec<NamedTest>,
     pub failed: Vec<NamedTest>,
+    pub skipped: Vec<NamedTest>,
     /// The output without the reports. One that is not well-formed stays in it.
     pub rest: String,
     /// A line for each failed test, with its message.
@@ -45,7 +46,8 @@ pub(super) fn read(mut output: &str) -> Result<Reports, Limit> {
                 // CTest and GoogleTest say in an attribute that a test is disabled.
                 let is_skipped = case.children().any(|child| child.has_tag_name("skipped"))
                     || matches!(case.attribute("status"), Some("disabled" | "notrun"));
-                reports.passed.extend((!is_skipped).then_some(test));
+                let tests = if is_skipped { &mut reports.skipped } else { &mut reports.passed };
+                tests.push(test);
                 continue;
             };
             let message = problem.attribute("message").or(problem.text()).unwrap_or_default();

@@ -27,6 +27,7 @@ struct Point<'a> {
     indentation: usize,
     depth: usize,
     has_failed: bool,
+    is_excused: bool,
     test: NamedTest,
     headings: Headings<'a>,
 }
@@ -58,8 +59,8 @@ impl<'a> Headings<'a> {
     }
 }
 
-/// The tests that have passed, and those that have failed. A test with a directive is in neither list.
-pub(super) fn read(output: &str) -> Result<[Vec<NamedTest>; 2], Limit> {
+/// The tests that have passed, those that have failed, and those with a directive.
+pub(super) fn read(output: &str) -> Result<[Vec<NamedTest>; 3], Limit> {
     static POINT: LazyLock<Regex> =
         LazyLock::new(|| pattern(r"^(not )?ok(?: +([0-9]+))?(?: -)?( .*)?$"));
     static PLAN: LazyLock<Regex> = LazyLock::new(|| pattern(r"^1\.\.([0-9]+)(?: +#.*)?$"));
@@ -85,7 +86,6 @@ pub(super) fn read(output: &str) -> Result<[Vec<NamedTest>; 2], Limit> {
         let first = tests.len() - subtests;
         if is_excused {
             tests.truncate(first);
-            continue;
         }
         for subtest in &mut tests[first..] {
             sizes.add(&name)?;
@@ -97,8 +97,15 @@ pub(super) fn read(output: &str) -> Result<[Vec<NamedTest>; 2], Limit> {
         }
         if !tests[first..].iter().any(|subtest| subtest.has_failed) {
             sizes.add(&name)?;
-            let (has_failed, test) = (point.get(1).is_some(), NamedTest::new(&name));
-            tests.push(Point { indentation: depth, depth: 1, has_failed, test, headings });
+            let (has_failed, test) = (point.get(1).is_some() && !is_excused, NamedTest::new(&name));
+            tests.push(Point {
+                indentation: depth,
+                depth: 1,
+                has_failed,
+                is_excused,
+                test,
+                headings,
+            });
         }
     }
     for Point { test, headings, .. } in &mut tests {
@@ -107,16 +114,26 @@ pub(super) fn read(output: &str) -> Result<[Vec<NamedTest>; 2], Limit> {
             test.add_outer_suite(heading);
         }
     }
-    number_namesakes(tests.iter_mut().map(|point| &mut point.test));
-    let mut results = [Vec::new(), Vec::new()];
-    for Point { has_failed, test, .. } in tests {
-        results[usize::from(has_failed)].push(test);
-    }
-    let [passed, mut failed] = results;
+    let [passed, mut failed, excused] = split_by_result(tests);
     if has_bailed_out || ended < planned {
         failed.extend((!failed.is_empty()).then(|| NamedTest::new(UNFINISHED)));
     }
-    Ok([passed, failed])
+    Ok([passed, failed, excused])
+}
+
+/// Numbers the namesakes, and returns the lists of [`read`]. A test with a directive gets the number that it would have
+/// if all tests had run. It does not count for the numbers of the others, which are part of saved failures.
+fn split_by_result(mut points: Vec<Point<'_>>) -> [Vec<NamedTest>; 3] {
+    let mut all: Vec<NamedTest> = points.iter().map(|point| point.test.clone()).collect();
+    number_namesakes(all.iter_mut());
+    let excused = all.into_iter().zip(&points).filter(|(_, point)| point.is_excused);
+    let mut results = [Vec::new(), Vec::new(), excused.map(|(test, _)| test).collect()];
+    points.retain(|point| !point.is_excused);
+    number_namesakes(points.iter_mut().map(|point| &mut point.test));
+    for Point { has_failed, test, .. } in points {
+        results[usize::from(has_failed)].push(test);
+    }
+    results
 }
 
 /// Each line with its indentation, except for the YAML blocks after test points. They can quote any text.

@@ -146,11 +146,14 @@ fn a_skipped_test_has_neither_passed_nor_failed() {
     let tap = "  ok 1 - a\n  ok 2 - b # SKIP\nok 1 - suite\nnot ok 2 - c\nnot ok 3 - d # TODO";
     let xml = r#"<testsuite name="suite"><testcase name="a"/><testcase name="b"><skipped/></testcase>
         <testcase name="d" status="disabled"/></testsuite><testsuite><testcase name="c"><failure/></testcase></testsuite>"#;
-    for (output, expected) in [(tap, "suite, suite > a"), (xml, "suite > a")] {
-        let super::ExactResults { passed, failed } =
+    for (output, expected, without_result) in
+        [(tap, "suite, suite > a", "d, suite > b"), (xml, "suite > a", "suite > b, suite > d")]
+    {
+        let super::ExactResults { passed, failed, skipped } =
             super::ExactResults::read(output).expect("it is small");
         assert_eq!(Vec::from_iter(passed).join(", "), expected);
         assert_eq!(Vec::from_iter(failed), ["c"]);
+        assert_eq!(Vec::from_iter(skipped).join(", "), without_result);
     }
 }
 

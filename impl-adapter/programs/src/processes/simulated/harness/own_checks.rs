@@ -299,7 +299,7 @@ impl SystemHarness {
         let failed_tests = std::mem::take(&mut remarks.own_checks.failed_tests);
         self.observations.assertions.take().add_to(remarks, trace.ended.time);
         remarks.own_checks.failed_tests = failed_tests;
-        remarks.own_checks.decided_tests.clone_from(&self.state.borrow().tests.decided_tests);
+        remarks.own_checks.listed_tests.clone_from(&self.state.borrow().tests.listed_tests);
         remarks.own_checks.commands = self.state.borrow().tests.succeeded;
         if self.system.system.is_smoke_test() {
             remarks.own_checks.healthy_nodes =
