@@ -176,7 +176,7 @@ fn read_expected_verdicts(
     let text = fs::read_to_string(table)
         .map_err(|error| CliError::new(format!("cannot read {name}: {error}")))?;
     let mut lines = text.trim_start_matches('\u{feff}').lines();
-    let heads: Vec<&str> = lines.next().unwrap_or_default().split('\t').collect();
+    let heads: Vec<&str> = lines.next().unwrap_or_default().split('\t').map(str::trim).collect();
     let column = |head: &str| {
         let column = heads.iter().position(|known| *known == head);
         column.ok_or_else(|| CliError::new(format!("{name}:1: there is no column `{head}`")))
@@ -189,7 +189,7 @@ fn read_expected_verdicts(
     for (line, content) in (2..).zip(lines).filter(|(_, content)| !content.trim().is_empty()) {
         let invalid = |why: String| CliError::new(format!("{name}:{line}: {why}"));
         let cells: Vec<&str> = content.split('\t').collect();
-        let cell = |column: usize| cells.get(column).copied().unwrap_or_default();
+        let cell = |column: usize| cells.get(column).map_or("", |cell| cell.trim());
         let expected = match cell(verdict) {
             "Ok" => true,
             "Illegal" => false,
@@ -201,11 +201,17 @@ fn read_expected_verdicts(
             ..common.clone()
         };
         file.read.reader.format = Some(cell(format).parse().map_err(invalid)?);
-        file.read.reader.init = Some(parse_initial_value(cell(init)).map_err(invalid)?);
+        // An empty cell names no value. The empty string is `""`.
+        if !cell(init).is_empty() {
+            file.read.reader.init = Some(parse_initial_value(cell(init)).map_err(invalid)?);
+        }
         file.read.reader.kind = None;
         let level = model.and_then(|model| cell(model).rsplit(' ').next()?.parse().ok());
         file.isolation = level.or(file.isolation);
         files.push(file);
+    }
+    if files.is_empty() {
+        return Err(CliError::new(format!("{name} lists no history")));
     }
     Ok(files)
 }

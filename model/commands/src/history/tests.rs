@@ -256,6 +256,17 @@ fn a_table_of_verdicts_is_compared_with_what_is_found() {
         compare(&format!("{good}Ok\n{bad}Illegal\n")),
         (0, said("2 as expected, 0 different, 0 unknown, 0 not read"))
     );
+    let read = |kind| {
+        format!(r#"{{"process": 0, "type": "{kind}", "f": "read", "key": "x", "value": null}}"#)
+    };
+    write("unset.jsonl", &["invoke", "ok"].map(read).join("\n"));
+    let rows =
+        ["\tOk", " \tOk ", "\"\"\tIllegal"].map(|end| format!("unset.jsonl\tjson-lines\t{end}\n"));
+    assert_eq!(
+        compare(&rows.concat()),
+        (0, said("3 as expected, 0 different, 0 unknown, 0 not read"))
+    );
+    assert_eq!(compare("").0, 2);
     let (code, _) = compare(&format!("{good}Illegal\n"));
     assert_eq!(code, 1);
     assert_eq!(
