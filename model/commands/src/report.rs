@@ -4,7 +4,7 @@ use crate::Cli;
 use crate::args;
 use crate::console::{CliError, Console, Exit};
 use crate::html::HtmlOutput;
-use crate::json::JsonOutput;
+use crate::json::{JsonOutput, VERSION, parse_stored};
 use crate::junit;
 use crate::output_file::OutputFile;
 use crate::program::Program;
@@ -34,7 +34,7 @@ pub(crate) fn report(
     let store = cli.variable("SCHISM_STORE").unwrap_or_else(|| DEFAULT_STORE.to_owned());
     let store = [PathBuf::from(store)];
     let folders = if args.folders.is_empty() { &store[..] } else { &args.folders };
-    let (mut runs, problems) = stored_run::read_all(folders)?;
+    let (mut runs, problems) = stored_run::read_all(folders, console)?;
     if runs.is_empty() && problems.is_empty() {
         let names: Vec<String> =
             folders.iter().map(|folder| folder.display().to_string()).collect();
@@ -59,7 +59,7 @@ pub(crate) fn report(
     junit.write(|| junit::document("schism report", &format::test_cases(&joined)), console);
     json.write(&joined, console);
     if let Some(folder) = &args.corpus {
-        match corpus::merge(&runs, folder) {
+        match corpus::merge(&runs, folder, console) {
             Ok(count) => {
                 let schedules = schism::explain::format_count(count as u64, "schedule");
                 console
@@ -87,7 +87,6 @@ fn read_earlier(
 ) -> Result<Option<Vec<ListedFailure>>, CliError> {
     #[derive(Deserialize)]
     struct EarlierReport {
-        version: u32,
         failures: Vec<ListedFailure>,
         /// The results of other commands lack this field.
         #[serde(rename = "gone")]
@@ -101,11 +100,8 @@ fn read_earlier(
         }
         text => text.map_err(|error| CliError::new(format!("cannot read {name}: {error}")))?,
     };
-    let earlier: EarlierReport = serde_json::from_str(text.trim_start_matches('\u{feff}'))
-        .map_err(|error| CliError::new(format!("{name} is not from `report --json`: {error}")))?;
-    if earlier.version > crate::json::VERSION {
-        return Err(CliError::new(format!("{name} is from a newer release")));
-    }
+    let earlier: EarlierReport = parse_stored(&text, VERSION, "`report --json`")
+        .map_err(|reason| CliError::new(format!("cannot read {name}: {reason}")))?;
     let respell = |it: ListedFailure| ListedFailure { name: it.name.in_current_spelling(), ..it };
     Ok(Some(earlier.failures.into_iter().map(respell).collect()))
 }

@@ -6,17 +6,19 @@
 
 use super::case::Parent;
 use super::places::{KindCounts, PastCase, Place, Places};
+use super::saved_failure::{is_by_product, read_regular};
 use super::small_cases::Progress;
 use schism_core::fault::{FileCall, Seen};
 use schism_core::result_file;
 use schism_core::schedule::Schedule;
+use schism_history::error::Error;
 use schism_history::history::Moment;
 use schism_history::id::NodeId;
 use schism_history::time::Time;
 use schism_recording::trace::StepRecord;
 use std::fmt::Display;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Maximum number of schedules in a corpus.
@@ -34,13 +36,30 @@ pub fn file_name(number: usize) -> String {
     format!("{number:02}.schedule")
 }
 
-/// The texts of the files in a folder. Those that cannot be read are left out.
-pub fn read(folder: &Path) -> Vec<String> {
-    let entries = fs::read_dir(folder).into_iter().flatten();
-    let mut paths: Vec<_> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
-    paths.retain(|path| path.is_file() && !result_file::is_draft(path));
+/// The files in a folder, each with its text or the reason why it cannot be used. A folder that exists, but cannot be
+/// listed, is returned with its error.
+pub fn read_files(folder: &Path) -> Vec<(PathBuf, Result<String, Error>)> {
+    let listed = fs::read_dir(folder).and_then(|all| all.map(|entry| Ok(entry?.path())).collect());
+    let mut paths: Vec<PathBuf> = match listed {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
+        Err(error) => return vec![(folder.to_owned(), Err(Error::new(error.to_string())))],
+        Ok(paths) => paths,
+    };
+    paths.retain(|path| !is_by_product(path));
     paths.sort();
-    paths.iter().take(SCHEDULES_MAX).filter_map(|path| fs::read_to_string(path).ok()).collect()
+    let read = |(position, path): (usize, PathBuf)| {
+        let text = match position < SCHEDULES_MAX {
+            true => read_regular(&path).and_then(|file| file.kernel().map(|_| file.text)),
+            false => Err(Error::new(format!("a corpus has at most {SCHEDULES_MAX} files"))),
+        };
+        (path, text)
+    };
+    paths.into_iter().enumerate().map(read).collect()
+}
+
+/// The texts that [`read_files`] can read. The search reports the other files.
+pub fn read(folder: &Path) -> Vec<String> {
+    read_files(folder).into_iter().filter_map(|(_, text)| text.ok()).collect()
 }
 
 /// Replaces the schedules in a folder.

@@ -272,9 +272,19 @@ pub fn list_files(folder: &Path) -> Result<Vec<PathBuf>, Error> {
         }
     };
     let mut paths: Vec<PathBuf> = entries.filter_map(|entry| Some(entry.ok()?.path())).collect();
-    paths.retain(|path| path.extension().is_some_and(|ending| ending == EXTENSION));
+    paths.retain(|path| has_extension(path));
     paths.sort();
     Ok(paths)
+}
+
+fn has_extension(path: &Path) -> bool {
+    path.extension().is_some_and(|ending| ending == EXTENSION)
+}
+
+/// Whether a file is only a by-product of an editor, of version control or of an interrupted write.
+pub(crate) fn is_by_product(path: &Path) -> bool {
+    let name = owner::file_name(path);
+    name.starts_with('.') || name.ends_with('~') || result_file::is_draft(path)
 }
 
 #[cfg(test)]

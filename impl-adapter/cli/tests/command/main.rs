@@ -29,6 +29,8 @@ mod run;
 #[cfg(target_os = "linux")]
 mod schema;
 mod serve;
+#[cfg(unix)]
+mod stored_files;
 mod support;
 #[cfg(target_os = "linux")]
 mod systems;

@@ -219,13 +219,23 @@ impl Report {
     /// Reads a saved report.
     ///
     /// # Errors
-    /// The file cannot be read, or isn't a report.
+    /// The file cannot be read, isn't a report, or has the version of a later release.
     pub fn read(file: &Path) -> io::Result<Report> {
+        #[derive(Deserialize)]
+        struct Versioned {
+            version: std::num::NonZeroU64,
+        }
+        let invalid = |text: String| io::Error::new(io::ErrorKind::InvalidData, text);
+        let foreign = |error| invalid(format!("this is not a resilience report: {error}"));
         let text = fs::read_to_string(file)?;
-        serde_json::from_str(&text).map_err(|error| {
-            let text = format!("this is not a resilience report: {error}");
-            io::Error::new(io::ErrorKind::InvalidData, text)
-        })
+        let text = text.trim_start_matches('\u{feff}');
+        // The fields of another version may parse and mean something else.
+        let Versioned { version } = serde_json::from_str(text).map_err(foreign)?;
+        if version.get() > VERSION.into() {
+            let text = format!("it has version {version}, which needs a later release of Schism");
+            return Err(invalid(text));
+        }
+        serde_json::from_str(text).map_err(foreign)
     }
 
     /// Whether all trials passed and the target was met.

@@ -3,6 +3,7 @@
 use super::{Figures, Matrix, MatrixRow, PromiseVerdict};
 use crate::args;
 use crate::console::{CliError, Console, Exit};
+use crate::json::{VERSION, parse_stored};
 use schism::explain::{join_lines, labelled};
 use serde::Serialize;
 use std::path::Path;
@@ -12,10 +13,8 @@ pub(super) fn read(path: &Path, args: &args::Matrix) -> Result<Matrix, CliError>
     let name = path.display();
     let text = std::fs::read_to_string(path)
         .map_err(|error| CliError::new(format!("cannot read {name}: {error}")))?;
-    let old: Matrix =
-        serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| {
-            CliError::new(format!("{name} was not written by `matrix --json`: {error}"))
-        })?;
+    let old: Matrix = parse_stored(&text, VERSION, "`matrix --json`")
+        .map_err(|reason| CliError::new(format!("cannot read {name}: {reason}")))?;
     if (old.seed, old.runs) != (args.seed, args.cases) {
         return Err(CliError::new(format!(
             "{name} has other runs, so its figures differ by chance; compare with the same ones: \

@@ -1,8 +1,8 @@
 //! Finds and reads the folders of runs. They may come from other machines, and in several copies.
 
 use super::failure_name::Variant;
-use crate::console::CliError;
-use crate::json::AccountEntry;
+use crate::console::{CliError, Console};
+use crate::json::{AccountEntry, parse_stored};
 use schism::check::CheckVerdict;
 use schism::html_report::Article;
 use schism::run_folder::{ARTICLE_FILE, RUN_FILE, VERSION, is_run_name};
@@ -109,8 +109,7 @@ impl StoredRun {
 
     /// The content of its page; `None` if the run passed or the file is damaged.
     pub(super) fn article(&self) -> Option<Article> {
-        let text = read_file(&self.folder.join(ARTICLE_FILE)).ok()?;
-        let stored: StoredArticle = serde_json::from_str(&text).ok()?;
+        let stored = read_article(&self.folder.join(ARTICLE_FILE)).ok()?;
         // The script of the page would stop at data that is no JSON.
         let is_json = serde_json::from_str::<serde::de::IgnoredAny>(&stored.data).is_ok();
         // A report has few articles and ends soon, so the labels stay until then.
@@ -130,9 +129,33 @@ impl StoredRun {
 
     /// The path and the text of a failure's schedule.
     pub(super) fn schedule(&self, failure: &StoredFailure) -> Option<(PathBuf, String)> {
-        let path = self.folder.join(Path::new(failure.schedule.as_ref()?).file_name()?);
+        let path = self.schedule_path(failure)?;
         read_file(&path).ok().map(|text| (path, text))
     }
+
+    fn schedule_path(&self, failure: &StoredFailure) -> Option<PathBuf> {
+        Some(self.folder.join(Path::new(failure.schedule.as_ref()?).file_name()?))
+    }
+
+    /// A sentence for its page and for each of its schedules, if the report has to do without them.
+    fn describe_damage(&self) -> Vec<String> {
+        let page = Some(self.folder.join(ARTICLE_FILE)).filter(|it| it.symlink_metadata().is_ok());
+        let page = page.and_then(|path| Some((read_article(&path).err()?, path)));
+        let schedules = self.failures.iter().filter_map(|failure| self.schedule_path(failure));
+        let schedules = schedules.filter_map(|path| Some((read_file(&path).err()?, path)));
+        let describe = |(reason, path): (String, PathBuf)| describe_skipped(&path, &reason);
+        page.into_iter().chain(schedules).map(describe).collect()
+    }
+}
+
+/// The warning about a file that a report does without. Unlike a missing result, it leaves the verdict as it is.
+pub(super) fn describe_skipped(path: &Path, reason: &str) -> String {
+    format!("{} is left out: {reason}", path.display())
+}
+
+fn read_article(path: &Path) -> Result<StoredArticle, String> {
+    let text = read_file(path)?;
+    serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| error.to_string())
 }
 
 /// Reads a regular file. Links are not followed, so that a folder cannot put other files into a report.
@@ -148,8 +171,11 @@ pub(super) fn read_file(path: &Path) -> Result<String, String> {
 }
 
 /// Reads the runs of `check` and of tests in these folders and below them, the newest first. Also returns a
-/// sentence for each file or folder that cannot be read.
-pub(super) fn read_all(folders: &[PathBuf]) -> Result<(Vec<StoredRun>, Vec<String>), CliError> {
+/// sentence for each result or folder that cannot be read, and warns about the other files that are left out.
+pub(super) fn read_all(
+    folders: &[PathBuf],
+    console: &mut Console<'_, '_>,
+) -> Result<(Vec<StoredRun>, Vec<String>), CliError> {
     for folder in folders {
         fs::read_dir(folder).map_err(|error| {
             CliError::new(format!("cannot read the folder {}: {error}", folder.display()))
@@ -169,7 +195,7 @@ pub(super) fn read_all(folders: &[PathBuf]) -> Result<(Vec<StoredRun>, Vec<Strin
                 ));
                 continue;
             }
-            match subfolders(&folder) {
+            match subfolders(&folder, console) {
                 Ok(below) => pending.extend(below.into_iter().rev()),
                 Err(error) => problems.push(format!("cannot read {}: {error}", folder.display())),
             }
@@ -179,7 +205,9 @@ pub(super) fn read_all(folders: &[PathBuf]) -> Result<(Vec<StoredRun>, Vec<Strin
             Ok((run, text)) => {
                 // Uploading a store turns its links `latest` into copies.
                 if matches!(&*run.command, "check" | "test") && texts.insert(text) {
-                    runs.push(StoredRun { folder, ..run });
+                    let run = StoredRun { folder, ..run };
+                    console.warn(&run.describe_damage());
+                    runs.push(run);
                 }
             }
             Err(reason) => problems.push(format!("cannot read {}: {reason}", file.display())),
@@ -198,12 +226,15 @@ fn is_run_folder(folder: &Path) -> bool {
 }
 
 /// The folders in a folder, without links, sorted by name. `latest` comes last.
-fn subfolders(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
+fn subfolders(folder: &Path, console: &mut Console<'_, '_>) -> std::io::Result<Vec<PathBuf>> {
     let mut folders = Vec::new();
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
+        let path = entry.path();
         if entry.file_type()?.is_dir() {
-            folders.push(entry.path());
+            folders.push(path);
+        } else if path.is_dir() && !path.ends_with("latest") {
+            console.warn(&[describe_skipped(&path, "it is a link; name it on the command line")]);
         }
     }
     folders.sort_by_key(|path| (path.ends_with("latest"), path.clone()));
@@ -211,16 +242,7 @@ fn subfolders(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
 }
 
 fn parse(text: &str) -> Result<StoredRun, String> {
-    #[derive(Deserialize)]
-    struct Versioned {
-        version: u32,
-    }
-    let text = text.trim_start_matches('\u{feff}');
-    let Versioned { version } = serde_json::from_str(text).map_err(|error| error.to_string())?;
-    if version > VERSION {
-        return Err(format!("it has the version {version} of a newer release"));
-    }
-    let run: StoredRun = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    let run: StoredRun = parse_stored(text, VERSION, "a run")?;
     let is_impossible = |search: &Search| {
         search.shards > SHARDS_MAX || !(1..=search.shards).contains(&search.shard)
     };

@@ -127,6 +127,21 @@ impl Hunt {
         SearchStatistics { failures, episodes, earlier_cases: self.search.earlier_cases, avoided }
     }
 
+    /// A line about the files of the corpus that the search does not use, if there are any.
+    pub(crate) fn describe_unused_corpus(&self) -> Option<String> {
+        const LISTED_MAX: usize = 3;
+        let files = &self.search.unused_files;
+        let listed = files.iter().take(LISTED_MAX).map(|(path, error)| {
+            format!("{}: {}", path.display(), error.to_string().lines().next().unwrap_or_default())
+        });
+        let rest =
+            (files.len() > LISTED_MAX).then(|| format!("and {} more", files.len() - LISTED_MAX));
+        let heading =
+            schism_report::explain::format_count(files.len() as u64, "file") + " of the corpus";
+        let lines: Vec<String> = [heading].into_iter().chain(listed).chain(rest).collect();
+        (!files.is_empty()).then(|| lines.join("\n            "))
+    }
+
     /// The failing cases of a search that keeps going, for each failure of its final statistics.
     pub(crate) fn take_failing_cases(&self) -> Vec<Vec<(Slot, Schedule<AnyOp>)>> {
         self.search.state().failures.take_cases()

@@ -285,6 +285,10 @@ pub(crate) fn report_hunt(
     checked.seed = seed.0;
     (checked.tally, checked.record.statistics) = (tally, statistics);
     list_saved_files(&mut checked, saved_results, &failing, reported);
+    list_skipped(
+        &mut checked,
+        hunt.describe_unused_corpus().map(|it| (ReportTopic::Other("skipped"), it)),
+    );
     Ok(checked)
 }
 
@@ -502,12 +506,17 @@ fn list_saved_files(
     checked.record.neighbours.clone_from(&saved_results.neighbours);
     checked.add_neighbour_notes();
     let lines = saved_results.replayed.iter().filter_map(|(path, result)| result.report_line(path));
-    for (topic, text) in lines.chain(saved_results.skipped.iter().cloned()) {
-        checked.record.warnings.push((topic, text.clone()));
-        checked.add_entry(topic, text);
-    }
+    list_skipped(checked, lines.chain(saved_results.skipped.iter().cloned()));
     for (topic, text) in &saved_results.changes {
         checked.add_entry(*topic, text.clone());
+    }
+}
+
+/// Adds lines about stored files that had no effect. A Rust test prints them even if it passes.
+fn list_skipped(checked: &mut CheckReport, lines: impl IntoIterator<Item = (ReportTopic, String)>) {
+    for (topic, text) in lines {
+        checked.record.warnings.push((topic, text.clone()));
+        checked.add_entry(topic, text);
     }
 }
 

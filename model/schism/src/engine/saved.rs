@@ -47,7 +47,7 @@ pub(crate) struct SavedResults {
     pub known: Vec<DistinctFailure>,
     /// Lines about files whose programs have changed, or that show a known failure.
     pub changes: Vec<(ReportTopic, String)>,
-    /// Lines about files that seem to belong to another test.
+    /// Lines about files that seem to belong to another test, or that have another extension.
     pub skipped: Vec<(ReportTopic, String)>,
     /// The files with [`FixVerdict::lacks_check`]. They give a warning, and leave the verdict of the search alone.
     unchecked: Vec<PathBuf>,
@@ -158,11 +158,17 @@ pub(crate) fn read_saved_files(
     subject: &Subject<AnyNode>,
     settings: &Settings,
 ) -> Vec<(PathBuf, Result<SavedFailure, Error>)> {
-    let Some(root) = settings.save.as_ref().filter(|_| settings.replay_saved_first) else {
-        return Vec::new();
-    };
+    owners(subject, settings).flat_map(|(owner, root)| owner.read_saved(root)).collect()
+}
+
+/// The check and its aliases, each with the root of its saved failures; none if it does not replay those.
+fn owners<'a>(
+    subject: &'a Subject<AnyNode>,
+    settings: &'a Settings,
+) -> impl Iterator<Item = (Owner, &'a Path)> {
+    let root = settings.save.as_deref().filter(|_| settings.replay_saved_first);
     let names = std::iter::once(&subject.name).chain(&settings.aliases);
-    names.flat_map(|name| Owner::new(name, subject.is_test).read_saved(root)).collect()
+    names.filter_map(move |name| root.map(|root| (Owner::new(name, subject.is_test), root)))
 }
 
 /// Replays the failures that were saved under the name of the test or one of its aliases. No
@@ -176,6 +182,11 @@ pub(crate) fn replay_saved(engine: &Engine) -> SavedResults {
             Some(message) => results.skipped.push((ReportTopic::Other("skipped"), message)),
             None => files.push((saved.and_then(validate_mark), path)),
         }
+    }
+    for path in owners(&engine.subject, settings).flat_map(|(it, root)| it.misnamed_files(root)) {
+        let message =
+            format!("{} is not replayed: its name must end with `.schedule`", path.display());
+        results.skipped.push((ReportTopic::Other("skipped"), message));
     }
     // Another file may show a known failure, too.
     files.sort_by_key(|(saved, _)| {

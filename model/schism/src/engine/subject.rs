@@ -56,6 +56,7 @@ use schism_search::generate::{OperationSet, Shape};
 use schism_search::identity::Identity;
 use schism_search::neighbours::{NEIGHBOUR_SEED, NeighbourResult, Variation, neighbour};
 use schism_search::saved_failure;
+use schism_search::saved_failure::SavedFailure;
 use schism_search::saved_failure::owner::Owner;
 use schism_simulator::{Op, Recording};
 use simulation::{Boot, Simulation};
@@ -399,8 +400,10 @@ impl<N: Node> Subject<N> {
     /// Parses a schedule with the operations of these nodes.
     ///
     /// # Errors
-    /// The text is no schedule; the error has the line and column.
+    /// The text is no schedule; the error has the line and column. Or a later release has saved it.
     pub fn parse(&self, text: &str) -> Result<Schedule<Op<N>>, Error> {
+        // The format counts for every kind of node, and explains the steps that this release does not know.
+        SavedFailure::parse(text).kernel()?;
         let mut schedule = Schedule::parse_with(text, self.operations.parse)?;
         if schedule.claim.kernel.is_none()
             && let Some(version) = self.saved_kernel(text)?

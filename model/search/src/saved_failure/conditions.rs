@@ -154,9 +154,16 @@ impl SavedFailure {
             .is_ok_and(|it| !it.has(schism_core::kernel_version::KernelBehaviour::Overtime))
     }
 
+    /// The number in the comment `format`. One that is too large for the type counts as the largest.
+    pub(super) fn format(&self) -> Option<u32> {
+        let is_number = |word: &&str| word.bytes().all(|byte| byte.is_ascii_digit());
+        let number = super::fields(&self.text, "format").find(is_number);
+        number.map(|it| it.parse().unwrap_or(u32::MAX))
+    }
+
     /// The version of the kernel on which the file was saved. The latest for a schedule that somebody wrote.
     pub fn kernel(&self) -> Result<KernelVersion, Error> {
-        let named = super::fields(&self.text, "format").find_map(|word| word.parse().ok());
+        let named = self.format();
         let is_saved = self.failure.is_some() || self.digest.is_some();
         let format = named.unwrap_or(if is_saved { 0 } else { KernelVersion::LATEST.format() });
         KernelVersion::of_format(format).ok_or_else(|| {
@@ -167,8 +174,7 @@ impl SavedFailure {
     /// Whether its comments determine its version, as they do if a run has written them.
     pub fn has_version(&self) -> bool {
         let saved = SavedFailure::parse(&self.text);
-        let has_format = super::fields(&self.text, "format").any(|it| it.parse::<u32>().is_ok());
-        has_format || saved.failure.is_some() || saved.digest.is_some()
+        self.format().is_some() || saved.failure.is_some() || saved.digest.is_some()
     }
 
     /// The schedule without its comments. If those determine its version, the header names it instead.
@@ -177,9 +183,8 @@ impl SavedFailure {
         let lines =
             self.text.lines().filter(|line| !line.starts_with('#') && !line.trim().is_empty());
         let text: String = lines.flat_map(|line| [line, "\n"]).collect();
-        let has_format = super::fields(&self.text, "format").next().is_some();
         match self.kernel() {
-            Ok(version) if has_format || self.time() == Some(TimeKind::Virtual) => {
+            Ok(version) if self.format().is_some() || self.time() == Some(TimeKind::Virtual) => {
                 with_given_version(&text, version)
             }
             _ => text,
@@ -232,6 +237,7 @@ mod tests {
         assert_eq!(kernel("# format 6\nnodes 1"), Ok(3));
         assert_eq!(kernel("# format of keys\nnodes 1"), Ok(KernelVersion::LATEST.number()));
         assert!(kernel("# fails  a: b\n# format 99\nnodes 1").is_err());
+        assert!(kernel("# fails  a: b\n# format 99999999999\nnodes 1").is_err());
     }
 
     #[test]

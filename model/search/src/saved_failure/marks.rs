@@ -31,10 +31,6 @@ impl SavedFailure {
         fields(&self.text, MESSAGE).filter_map(|hex| u64::from_str_radix(hex, 16).ok())
     }
 
-    fn format(&self) -> Option<u32> {
-        fields(&self.text, "format").find_map(|word| word.parse().ok())
-    }
-
     /// Whether the file is from a release in which a mark covered each failure with its name.
     #[must_use]
     pub fn marks_by_name(&self) -> bool {

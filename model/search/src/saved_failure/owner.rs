@@ -7,6 +7,7 @@
 use super::conditions::without_directory;
 use super::test_sources::Package;
 use super::{SavedFailure, failure_path, fields, folder_name, list_files, read_regular};
+use super::{has_extension, is_by_product};
 use schism_history::error::Error;
 use std::collections::BTreeSet;
 use std::fs;
@@ -109,11 +110,8 @@ impl Owner {
 
     /// Reads all of its saved failures. A directory that cannot be listed is returned with its error.
     pub fn read_saved(&self, root: &Path) -> Vec<(PathBuf, Result<SavedFailure, Error>)> {
-        let (mut files, mut seen) = (Vec::new(), BTreeSet::new());
-        for directory in self.directories(root) {
-            if !seen.insert(directory.canonicalize().unwrap_or_else(|_| directory.clone())) {
-                continue;
-            }
+        let mut files = Vec::new();
+        for directory in self.distinct_directories(root) {
             match list_files(&directory) {
                 Ok(paths) => {
                     files.extend(paths.into_iter().map(|it| (it.clone(), read_regular(&it))));
@@ -126,6 +124,23 @@ impl Owner {
         }
         files.retain(|(path, saved)| self.owns(root, path, saved.as_ref().ok()));
         files
+    }
+
+    /// The saved failures in its directories that [`Owner::read_saved`] leaves out, because of their extensions.
+    pub fn misnamed_files(&self, root: &Path) -> Vec<PathBuf> {
+        let is_own_failure = |path: &PathBuf| {
+            let saved = read_regular(path).ok().filter(|saved| saved.failure.is_some());
+            saved.is_some_and(|saved| self.owns(root, path, Some(&saved)))
+        };
+        let files = self.distinct_directories(root).into_iter().flat_map(|it| entries(&it));
+        files.filter(|it| !has_extension(it) && !is_by_product(it)).filter(is_own_failure).collect()
+    }
+
+    /// [`Owner::directories`], with only one spelling of each.
+    fn distinct_directories(&self, root: &Path) -> Vec<PathBuf> {
+        let (mut directories, mut seen) = (self.directories(root), BTreeSet::new());
+        directories.retain(|it| seen.insert(it.canonicalize().unwrap_or_else(|_| it.clone())));
+        directories
     }
 
     /// The directories that can hold its files.

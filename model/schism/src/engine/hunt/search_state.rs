@@ -14,6 +14,7 @@ use crate::engine::trials::small_cases::{
 };
 use schism_core::fault::Fault;
 use schism_core::schedule::{Schedule, size_text};
+use schism_history::error::Error;
 use schism_history::seed::Seed;
 use schism_recording::behaviour::Topic;
 use schism_search::any_node::AnyOp;
@@ -29,6 +30,7 @@ use schism_search::places::Places;
 use schism_search::scheduler::{Scheduler, Slot, Slots, Turn};
 use schism_search::small_cases::{Candidate, Discoveries, Plan};
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -52,6 +54,8 @@ pub(crate) struct Search {
     corpus: Vec<Schedule<AnyOp>>,
     /// The number of schedules that it has from an earlier search.
     pub earlier_cases: u64,
+    /// The other files of the corpus, each with the reason.
+    pub unused_files: Vec<(PathBuf, Error)>,
     state: Mutex<State>,
     has_new_run: Condvar,
 }
@@ -84,8 +88,17 @@ impl Search {
     ) -> Search {
         engine.subject.options.has_probes = watch.is_some();
         let (mut places, mut corpus, mut earlier_cases) = (Places::default(), Vec::new(), 0);
-        for text in engine.settings.corpus.iter().flat_map(|folder| corpus::read(folder)) {
-            let Some(schedule) = adopt_schedule(&engine, &text, watch.as_ref()) else { continue };
+        let mut unused_files = Vec::new();
+        for (path, text) in engine.settings.corpus.iter().flat_map(|it| corpus::read_files(it)) {
+            let adopted =
+                text.and_then(|text| Ok((adopt_schedule(&engine, &text, watch.as_ref())?, text)));
+            let (schedule, text) = match adopted {
+                Ok(adopted) => adopted,
+                Err(error) => {
+                    unused_files.push((path, error));
+                    continue;
+                }
+            };
             earlier_cases += 1;
             corpus.extend(if watch.is_some() {
                 corpus::add_places(&text, schedule, &mut places)
@@ -125,6 +138,7 @@ impl Search {
             watch,
             corpus,
             earlier_cases,
+            unused_files,
             state: Mutex::new(state),
             has_new_run: Condvar::new(),
         }
@@ -394,19 +408,26 @@ impl Search {
 
 /// A schedule of an earlier search, with the claim and the times of this one. `None` if this search could not have
 /// its operations or its cluster.
-fn adopt_schedule(engine: &Engine, text: &str, watch: Option<&Watch>) -> Option<Schedule<AnyOp>> {
-    let (old, shape) = (engine.subject.parse(text).ok()?, &engine.subject.shape);
+fn adopt_schedule(
+    engine: &Engine,
+    text: &str,
+    watch: Option<&Watch>,
+) -> Result<Schedule<AnyOp>, Error> {
+    let (old, shape) = (engine.subject.parse(text)?, &engine.subject.shape);
     let settings = old.settings().to_vec();
     let mut schedule = Schedule { claim: shape.claim.clone(), ..old };
     schedule.timing.settle = schedule.timing.settle.max(shape.timing.settle);
     if let Some(watch) = watch {
-        watch.set_ups.allows(&settings).then_some(())?;
+        if !watch.set_ups.allows(&settings) {
+            return Err(Error::new("the search does not use its settings"));
+        }
         schedule.timing = timing_of_walks(engine);
         schedule.set_settings(settings);
     }
     (shape.nodes_min.unwrap_or(shape.nodes)..=shape.nodes)
         .contains(&schedule.nodes)
         .then_some(schedule)
+        .ok_or_else(|| Error::new("the search does not use its number of nodes"))
 }
 
 #[cfg(test)]
