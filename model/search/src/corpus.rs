@@ -31,8 +31,7 @@ const PLACE: &str = "# place";
 const PROGRESS: &str = "# small-cases";
 
 /// The name of a file of a corpus. The lowest numbers have the rarest behaviours.
-#[must_use]
-pub fn file_name(number: usize) -> String {
+fn file_name(number: usize) -> String {
     format!("{number:02}.schedule")
 }
 

@@ -285,10 +285,8 @@ pub(crate) fn report_hunt(
     checked.seed = seed.0;
     (checked.tally, checked.record.statistics) = (tally, statistics);
     list_saved_files(&mut checked, saved_results, &failing, reported);
-    list_skipped(
-        &mut checked,
-        hunt.describe_unused_corpus().map(|it| (ReportTopic::Other("skipped"), it)),
-    );
+    let unused = hunt.describe_unused_corpus();
+    list_skipped(&mut checked, unused.map(|text| (ReportTopic::Other("skipped"), text)));
     Ok(checked)
 }
 

@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 pub use crate::engine::settings::target_folder;
-pub use schism_search::corpus::{file_name as corpus_file_name, read_files as read_corpus_files};
+pub use schism_search::corpus::read_files as read_corpus_files;
 pub use schism_search::corpus::{merge as merge_corpora, write as write_corpus};
 
 /// Name of the file with the result. It is written last, so a folder without it is incomplete.
