@@ -4,7 +4,7 @@ mod table;
 
 use super::descriptors::{Body, Descriptor, ObjectId};
 use super::network::interfaces::Interface;
-use super::tcp::{Keepalive, Settings, statistics};
+use super::tcp::{Keepalive, Settings, TIMEOUT_SECONDS_MAX, statistics};
 use super::{CallResult, Kernel, MILLISECOND, NEVER, SECOND, fail, report_hidden, unsupported};
 use crate::Nanoseconds;
 use crate::version::KernelBehaviour;
@@ -45,6 +45,7 @@ fn describe(level: i32, name: i32) -> CallResult<(usize, u128)> {
 /// The value that Linux stores if a program sets an option to these bytes.
 fn parse_value(level: i32, name: i32, bytes: &[u8]) -> CallResult<u128> {
     const MINUS_ONE: u128 = u32::MAX as u128;
+    const NEGATIVE: u128 = 1 << 31;
     let (mut size, default) = describe(level, name)?;
     match (level, name) {
         (IPPROTO_TCP, TCP_CONGESTION) => return parse_congestion_control(bytes),
@@ -72,6 +73,9 @@ fn parse_value(level: i32, name: i32, bytes: &[u8]) -> CallResult<u128> {
         | (IPPROTO_IPV6, IPV6_UNICAST_HOPS | IPV6_MULTICAST_HOPS | IPV6_TCLASS, 256..) => {
             return fail(EINVAL);
         }
+        (IPPROTO_TCP, TCP_LINGER2, 0) => default,
+        (IPPROTO_TCP, TCP_LINGER2, NEGATIVE..) => MINUS_ONE,
+        (IPPROTO_TCP, TCP_LINGER2, seconds) => seconds.min(TIMEOUT_SECONDS_MAX.into()),
         (SOL_SOCKET, SO_RCVBUF, size) => buffer(size, 2304),
         (SOL_SOCKET, SO_SNDBUF, size) => buffer(size, 4608),
         (.., value) => value,
@@ -135,6 +139,8 @@ impl Options {
                 probes: get(TCP_KEEPCNT),
             }),
             user_timeout: Some(get(TCP_USER_TIMEOUT) * MILLISECOND).filter(|timeout| *timeout > 0),
+            syn_retries: get(TCP_SYNCNT) as u32,
+            orphan_timeout: (get(TCP_LINGER2) as i32).max(0) as u64 * SECOND,
         }
     }
 }

@@ -30,9 +30,11 @@ const RETRY_DELAY_MIN: Nanoseconds = 200 * MILLISECOND;
 /// Linux backs off to two minutes, which would look like a service that does not recover.
 const RETRY_DELAY_MAX: Nanoseconds = SECOND;
 // The defaults of Linux; see `tcp_syn_retries`, `tcp_retries2` and `tcp_fin_timeout` in tcp(7).
-const CONNECT_TIMEOUT: Nanoseconds = 127 * SECOND;
+pub(super) const SYN_RETRIES: u32 = 6;
 const SEND_TIMEOUT: Nanoseconds = 924 * SECOND;
-const ORPHAN_TIMEOUT: Nanoseconds = 60 * SECOND;
+pub(super) const ORPHAN_SECONDS: u32 = 60;
+/// The limit of Linux for one retransmission timeout, and for `TCP_LINGER2`.
+pub(super) const TIMEOUT_SECONDS_MAX: u32 = 120;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Phase {
@@ -43,12 +45,42 @@ pub(super) enum Phase {
 }
 
 /// The options of a socket that affect its connection.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy)]
 pub(super) struct Settings {
     pub send_buffer: usize,
     pub receive_buffer: usize,
     pub keepalive: Option<Keepalive>,
     pub user_timeout: Option<Nanoseconds>,
+    /// The value of `TCP_SYNCNT`.
+    pub syn_retries: u32,
+    /// The time for which a closed socket waits for the end of its peer's stream; see `TCP_LINGER2` in tcp(7).
+    pub orphan_timeout: Nanoseconds,
+}
+
+impl Default for Settings {
+    fn default() -> Settings {
+        Settings {
+            send_buffer: 0,
+            receive_buffer: 0,
+            keepalive: None,
+            user_timeout: None,
+            syn_retries: SYN_RETRIES,
+            orphan_timeout: u64::from(ORPHAN_SECONDS) * SECOND,
+        }
+    }
+}
+
+impl Settings {
+    /// The time after which an unanswered segment ends a connection in this phase.
+    fn retry_limit(&self, phase: Phase) -> Nanoseconds {
+        if phase == Phase::Open {
+            return self.user_timeout.unwrap_or(SEND_TIMEOUT);
+        }
+        // Linux waits a second for the answer to the first SYN, and twice as long for each further one.
+        let timeout = |retry: u32| 2_u32.saturating_pow(retry).min(TIMEOUT_SECONDS_MAX);
+        let seconds: u32 = (0..=self.syn_retries).map(timeout).sum();
+        (u64::from(seconds) * SECOND).min(self.user_timeout.unwrap_or(NEVER))
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -683,7 +715,7 @@ impl Connection {
     fn idle_due(&self) -> Nanoseconds {
         match self.settings.keepalive {
             _ if self.retry_at != NEVER => NEVER,
-            _ if self.is_orphan => self.heard_at + ORPHAN_TIMEOUT,
+            _ if self.is_orphan => self.heard_at + self.settings.orphan_timeout,
             Some(keepalive) if !self.is_local() => {
                 self.heard_at + keepalive.idle + self.probes * keepalive.interval
             }
@@ -711,10 +743,9 @@ impl Connection {
             self.transmit();
         }
         if self.retry_at <= self.now {
-            let default = if self.phase == Phase::Open { SEND_TIMEOUT } else { CONNECT_TIMEOUT };
             // Judge by the time when the timer was due. After a pause, the answer may be next in line.
             let waited = self.retry_at.saturating_sub(self.waiting_since);
-            if waited > self.settings.user_timeout.unwrap_or(default).max(RETRY_DELAY_MIN) {
+            if waited > self.settings.retry_limit(self.phase).max(RETRY_DELAY_MIN) {
                 return self.end(Some(libc::ETIMEDOUT));
             }
             self.retry_at = self.now + (waited + RETRY_DELAY_MIN).min(RETRY_DELAY_MAX);
@@ -722,6 +753,8 @@ impl Connection {
         } else if let Some(late) = self.now.checked_sub(self.idle_due()) {
             self.heard_at += late;
             let has_expired = match self.settings {
+                // A negative `TCP_LINGER2` resets the peer as soon as it has acknowledged the end of the stream.
+                Settings { orphan_timeout: 0, .. } if self.is_orphan => true,
                 _ if self.is_orphan => return self.end(None),
                 Settings { user_timeout: Some(limit), .. } => {
                     self.probes > 0 && self.now - self.heard_at >= limit

@@ -1,7 +1,7 @@
 //! Says for each socket option of Linux 6.1 what the kernel does with it. The options are those of socket(7), tcp(7),
 //! udp(7), ip(7), ipv6(7) and the headers that these name.
 
-use crate::linux::tcp::{BUFFER_SIZE, SEGMENT_SIZE};
+use crate::linux::tcp::{BUFFER_SIZE, ORPHAN_SECONDS, SEGMENT_SIZE, SYN_RETRIES};
 use libc::*;
 use schism_linux_trap::Errno;
 
@@ -118,8 +118,8 @@ const fn of_tcp(name: i32) -> Support {
         TCP_KEEPINTVL => integer(75),
         TCP_KEEPCNT => integer(9),
         TCP_MAXSEG => integer(SEGMENT_SIZE as u32),
-        TCP_SYNCNT => integer(6),
-        TCP_LINGER2 => integer(60),
+        TCP_SYNCNT => integer(SYN_RETRIES),
+        TCP_LINGER2 => integer(ORPHAN_SECONDS),
         TCP_CONGESTION => {
             Support::Stored { size: 16, default: u64::from_le_bytes(*b"cubic\0\0\0") as u128 }
         }
@@ -136,8 +136,8 @@ const fn of_tcp(name: i32) -> Support {
         | TCP_NOTSENT_LOWAT
         | TCP_WINDOW_CLAMP
         | TCP_THIN_LINEAR_TIMEOUTS
-        | TCP_THIN_DUPACK
-        | TCP_TX_DELAY => integer(0),
+        | TCP_THIN_DUPACK => integer(0),
+        TCP_TX_DELAY => only_off("to delay packets"),
         TCP_SAVE_SYN => only_off("for the first packet of a connection"),
         TCP_SAVED_SYN => Support::Missing("for the first packet of a connection"),
         TCP_MD5SIG | TCP_MD5SIG_EXT => Support::Hidden("signatures of packets"),

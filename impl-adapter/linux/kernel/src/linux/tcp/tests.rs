@@ -187,6 +187,37 @@ fn a_silent_peer_is_noticed_only_by_a_write_or_by_keepalive() {
 }
 
 #[test]
+fn an_unanswered_handshake_ends_at_the_earlier_of_its_two_limits() {
+    let seconds_until_timeout = |syn_retries, user_timeout| {
+        let [client, server] = [1, 2].map(|node| (address_of(node), 80).into());
+        let mut end = Connection::new(client, server, 1, 0);
+        end.settings = Settings { syn_retries, user_timeout, ..Settings::default() };
+        end.begin_handshake();
+        while end.error.is_none() {
+            end.now = end.due();
+            end.run_timers();
+        }
+        end.now / SECOND
+    };
+    assert_eq!([1, 2, 6, 8].map(|retries| seconds_until_timeout(retries, None)), [3, 7, 127, 367]);
+    assert_eq!([1, 6].map(|retries| seconds_until_timeout(retries, Some(5 * SECOND))), [3, 5]);
+}
+
+#[test]
+fn a_closed_socket_waits_for_its_peer_as_long_as_it_is_configured_to() {
+    let phases_after = |orphan_timeout, time| {
+        let mut network = Network::connect(1);
+        network.ends[CLIENT].settings.orphan_timeout = orphan_timeout;
+        network.ends[CLIENT].close(false);
+        network.run_for(time);
+        [CLIENT, SERVER].map(|end| network.ends[end].phase == Phase::Open)
+    };
+    assert_eq!(phases_after(5 * SECOND, 4 * SECOND), [true, true]);
+    assert_eq!(phases_after(5 * SECOND, 6 * SECOND), [false, true]);
+    assert_eq!(phases_after(0, SECOND), [false, false]);
+}
+
+#[test]
 fn a_greeting_that_is_split_arrives_whole_on_a_later_connection() {
     let splits = |seed, attempt| super::choose_split(seed, attempt, 0, 35).is_some();
     let unlucky: Vec<u64> = (0..200).filter(|seed| splits(*seed, 0)).collect();
