@@ -5,6 +5,10 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+const KIND: u32 = 0o170_000;
+const REGULAR: u32 = 0o100_000;
+const DIRECTORY: u32 = 0o040_000;
+
 /// The state that one life leaves for the next one.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 pub struct Survivors {
@@ -32,7 +36,33 @@ pub(crate) struct TemporaryFile {
     #[serde(with = "serde_bytes")]
     pub content: Vec<u8>,
     pub modified: Nanoseconds,
+    pub origin: Option<CopyOrigin>,
     pub is_synced: bool,
+}
+
+/// Describes a file that began as a copy of one of the real machine.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct CopyOrigin {
+    pub copied_at: Nanoseconds,
+    /// The modification time of the real file.
+    pub modified: Nanoseconds,
+}
+
+impl TemporaryFile {
+    const fn is_directory(&self) -> bool {
+        self.mode & KIND == DIRECTORY
+    }
+
+    /// Whether it still has the content of a real file.
+    fn is_unchanged_copy(&self) -> bool {
+        self.origin.is_some_and(|origin| origin.modified == self.modified)
+    }
+
+    /// Whether the machine has had it since this time. The names in a directory do not count.
+    fn dates_from(&self, time: Nanoseconds) -> bool {
+        self.origin.is_none_or(|origin| origin.copied_at <= time)
+            && (self.is_directory() || self.is_unchanged_copy() || self.modified <= time)
+    }
 }
 
 /// The reason why the state of a file is unknown.
@@ -71,17 +101,18 @@ impl Survivors {
     /// Applies a reboot, which empties all temporary folders. Of the changes to the files of the real machine, it keeps
     /// those that preceded the last start of the server, such as the results of its preparation.
     pub fn reboot(&mut self) {
-        const KIND: u32 = 0o170_000;
-        const REGULAR: u32 = 0o100_000;
-        const DIRECTORY: u32 = 0o040_000;
+        let is_early = |file: &TemporaryFile| self.started_at.is_some_and(|at| file.dates_from(at));
+        // A real directory that was renamed later stays only for the sake of early files in it.
+        self.claimed.retain(|path| {
+            let mut inner = self.files.iter().filter(|file| is_below(&file.path, path));
+            inner.any(|file| is_early(file) && (file.path == *path || !file.is_directory()))
+        });
         let is_kept = |file: &TemporaryFile| {
-            self.started_at
-                .is_some_and(|time| file.modified <= time || file.mode & KIND == DIRECTORY)
+            (file.is_directory() || file.is_unchanged_copy() || is_early(file))
                 && self.claimed.iter().any(|path| is_below(&file.path, path))
         };
         let (kept, files): (Vec<_>, Vec<_>) =
             std::mem::take(&mut self.files).into_iter().partition(is_kept);
-        self.claimed.retain(|path| kept.iter().any(|file| file.path == *path));
         self.files = kept;
         self.doubts.retain(|_, doubt| matches!(doubt, Doubt::Synced));
         // No program can expect a file in `/run` to outlast a reboot.

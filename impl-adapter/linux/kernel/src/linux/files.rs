@@ -10,6 +10,7 @@ mod attributes;
 mod containers;
 mod content;
 mod copies;
+mod identity;
 mod inotify;
 mod locks;
 mod mappings;

@@ -1,6 +1,6 @@
 //! Tests the overlay in which a machine changes the files of the real one.
 
-use super::{Run, finish};
+use super::{Run, compile, finish};
 use schism_linux_kernel::{
     Boot, Clocks, Command, FOLDER, Input, Job, JobKind, JobRoot, Machine, Output, Survivors,
 };
@@ -42,6 +42,27 @@ fn run_in_linux(folder: &Path, script: &str) -> Vec<String> {
     String::from_utf8(output.stdout).unwrap().lines().map(str::to_owned).collect()
 }
 
+/// What a crash leaves of a machine that has run a preparation and then a server.
+fn survivors_of(folder: &Path, preparation: &str, server: &str) -> Survivors {
+    const SECOND: u64 = 1_000_000_000;
+    let mut machine = start(&[], Survivors::default());
+    let server = format!("sleep 0.5\n{server}\nsleep 9");
+    for (id, kind, script) in [(1, JobKind::Tool, preparation), (2, JobKind::Server, &server)] {
+        let arguments = vec!["sh".to_owned(), "-c".to_owned(), in_folder(folder, script)];
+        let job = Job { id, kind, root: JobRoot::Machine, arguments, input: Vec::new() };
+        machine.step(Clocks { now: u64::from(id) * SECOND, jumped: 0 }, &[Input::Spawn(job)]);
+    }
+    for now in 3..5 {
+        machine.step(Clocks { now: now * SECOND, jumped: 0 }, &[]);
+    }
+    let end = machine.step(Clocks::default(), &[Input::End { written_before: u64::MAX }]);
+    let survivors = end.outputs.into_iter().find_map(|output| match output {
+        Output::Survivors(survivors) => Some(*survivors),
+        _ => None,
+    });
+    survivors.unwrap()
+}
+
 /// Prints the name, the kind and the content of each file.
 const DESCRIBE: &str = "find . -printf '%p %y\\n' | LC_ALL=C sort; grep -r . | LC_ALL=C sort";
 
@@ -56,6 +77,7 @@ fn changes_have_the_results_of_linux_and_leave_the_real_files_alone() {
         "rm file link; rmdir empty; rmdir full || echo refused; rm full || echo refused",
         "rm -r full; mkdir full; mkdir empty || echo refused; ln -s file empty/link",
         "mv full moved; mv empty full",
+        "exec 3< file; flock 3; flock -n 4 4>> file || echo locked; echo new >> file; cat <&3",
         "chmod 600 file; chmod 700 full; touch -d @5 file; stat -c %a file full; stat -c %Y file",
         "test -w full && test -w file && truncate -s 1 file",
     ] {
@@ -76,31 +98,43 @@ fn the_operating_system_stays_read_only() {
 }
 
 #[test]
-fn a_crash_keeps_all_changes_and_a_reboot_those_of_the_preparation() {
-    const SECOND: u64 = 1_000_000_000;
+fn mappings_and_record_locks_outlast_the_first_change_by_another_process() {
+    let (_folder, program) = compile("first_change.c", "-static");
+    let script = format!("'{}'", program.display());
+    let expected =
+        ["before old", "lock -1", "lock -1", "lock 0", "child new", "parent new", "writable -1"];
+    assert_eq!(run_in_linux(project().path(), &script), expected);
+    assert_eq!(run(project().path(), &script, Survivors::default()).lines, expected);
+}
+
+#[test]
+fn a_reboot_undoes_the_renaming_of_a_real_directory_unless_the_preparation_did_it() {
     let real = project();
-    let mut machine = start(&[], Survivors::default());
-    for (id, kind, script) in [
-        (1, JobKind::Tool, "echo early > early"),
+    let read = "grep -r . full moved 2> /dev/null";
+    for (preparation, server, after_crash, after_reboot) in [
+        ("", "mv full moved", "moved/inner:old", &["full/inner:old"][..]),
         (
-            2,
-            JobKind::Server,
-            "sleep 0.5; rm file; echo late | tee late > synced; sync synced; sleep 9",
+            "",
+            "mv full moved; echo new > moved/inner; mv moved full",
+            "full/inner:new",
+            &["full/inner:old"],
         ),
+        ("mv full moved", "", "moved/inner:old", &["full/inner:old", "moved/inner:old"]),
     ] {
-        let arguments = vec!["sh".to_owned(), "-c".to_owned(), in_folder(real.path(), script)];
-        let job = Job { id, kind, root: JobRoot::Machine, arguments, input: Vec::new() };
-        machine.step(Clocks { now: u64::from(id) * SECOND, jumped: 0 }, &[Input::Spawn(job)]);
+        let mut survivors = survivors_of(real.path(), preparation, server);
+        assert_eq!(run(real.path(), read, survivors.clone()).lines, [after_crash]);
+        survivors.reboot();
+        let mut lines = run(real.path(), read, survivors).lines;
+        lines.retain(|line| !line.starts_with("WARN"));
+        assert_eq!(lines, after_reboot, "{preparation}; {server}");
     }
-    for now in 3..5 {
-        machine.step(Clocks { now: now * SECOND, jumped: 0 }, &[]);
-    }
-    let end = machine.step(Clocks::default(), &[Input::End { written_before: u64::MAX }]);
-    let survivors = end.outputs.into_iter().find_map(|output| match output {
-        Output::Survivors(survivors) => Some(*survivors),
-        _ => None,
-    });
-    let mut survivors = survivors.unwrap();
+}
+
+#[test]
+fn a_crash_keeps_all_changes_and_a_reboot_those_of_the_preparation() {
+    let real = project();
+    let server = "rm file; echo late | tee late > synced; sync synced";
+    let mut survivors = survivors_of(real.path(), "echo early > early", server);
     let read = "cat early late file 2> /dev/null";
     assert_eq!(run(real.path(), read, survivors.clone()).lines, ["early", "late"]);
     survivors.reboot();

@@ -1,37 +1,21 @@
 //! Prepares the changes of a container's files. A file of a base is *adopted* first: the container gets a copy, which is
 //! durable at once, so that no power loss can take a file of the image. All later calls are ordinary ones.
 
-use super::containers::{BaseFile, OWN_CONTAINER};
-use super::paths::{Location, Place, as_path, parent};
+use super::containers::OWN_CONTAINER;
+use super::identity::{Original, copy};
+use super::paths::{Follow, Location, Place, as_path, parent};
 use super::{FIRST, Recorded};
 use crate::linux::clock::Clock;
 use crate::linux::descriptors::ObjectId;
-use crate::linux::{CallResult, Kernel, emit, fail, unsupported};
+use crate::linux::{CallResult, Kernel, emit, fail};
 use crate::{FileEffect, ImageFile, JobRoot, Output, SharedUseKind};
-use rustix::fs::{AtFlags, CWD, FileType, Mode, SeekFrom};
+use rustix::fs::{AtFlags, CWD};
 use schism_files_core::{ContainerMark, Operation, Ownership, ROOT};
-use std::fs::{self, File};
+use std::fs;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
-use std::rc::Rc;
 
 /// The number of the version while the files of the last one are removed.
 const BETWEEN_VERSIONS: u8 = 2;
-
-/// Creates a real copy that the real user can always read and change.
-fn copy(file: &BaseFile, real: &[u8]) -> CallResult {
-    let mode = Mode::from_bits_retain(file.attributes.mode & 0o777) | Mode::RUSR | Mode::WUSR;
-    match file.attributes.kind() {
-        ImageFile::DIRECTORY => rustix::fs::mkdir(real, mode | Mode::XUSR)?,
-        ImageFile::LINK => rustix::fs::symlink(&file.attributes.target[..], real)?,
-        ImageFile::FIFO => rustix::fs::mknodat(CWD, real, FileType::Fifo, mode, 0)?,
-        ImageFile::REGULAR => {
-            fs::copy(as_path(&file.real), as_path(real))?;
-            rustix::fs::chmod(real, mode)?;
-        }
-        _ => return unsupported("for a device or a socket of the real machine"),
-    }
-    Ok(())
-}
 
 /// The names in a real folder, sorted.
 fn own_names(real: &[u8]) -> Vec<Vec<u8>> {
@@ -185,40 +169,14 @@ impl Kernel {
         }
         let number = self.files.number(&status);
         self.files.attributes.owners.insert(number, ownership);
-        self.files.attributes.touch(number, modified);
-        self.files.attributes.has_fifos |= file.attributes.kind() == ImageFile::FIFO;
-        self.files.paths.needs_lookups |= file.attributes.kind() == ImageFile::LINK;
         let view = &mut self.files.containers.views[index];
-        if view.is_on_disk(path) == is_on_disk {
-            view.unchanged.remove(path);
-            self.files.attributes.first_numbers.insert(number, file.attributes.number);
-            self.reopen_adopted(index, path, &real)?;
+        if view.is_on_disk(path) != is_on_disk {
+            self.files.attributes.touch(number, modified);
+            return Ok(());
         }
-        Ok(())
-    }
-
-    /// Lets the open files at a path lead to its copy, as on overlayfs.
-    fn reopen_adopted(&mut self, index: usize, path: &[u8], real: &[u8]) -> CallResult {
-        for id in self.descriptors.open_objects() {
-            let Ok(old) = self.file(id) else { continue };
-            let has_content = |it: &Rc<BaseFile>| {
-                matches!(it.attributes.kind(), ImageFile::REGULAR | ImageFile::DIRECTORY)
-            };
-            if !old.base.as_ref().is_some_and(has_content)
-                || old.container != Some(index)
-                || old.path != path
-            {
-                continue;
-            }
-            let (file, listing) = (File::open(as_path(real))?, old.listing.take());
-            if !old.is_directory {
-                rustix::fs::seek(&file, SeekFrom::Start(old.position().unwrap_or(0) as u64))?;
-            }
-            let mut new = self.describe_file(file, path, true)?;
-            new.listing = listing;
-            *self.file(id)? = new;
-        }
-        Ok(())
+        view.unchanged.remove(path);
+        let status = &Kernel::base_status(&file);
+        self.replace_original(Original { status, path, container: Some(index) }, &real)
     }
 
     fn adopt_tree(&mut self, index: usize, path: &[u8]) -> CallResult {
@@ -292,6 +250,41 @@ impl Kernel {
         Ok(matches!(place.location, Location::Base(_)))
     }
 
+    /// Fails as rename(2) does for the kinds and the paths of two files, so that nothing is copied in vain. Returns whether
+    /// the old one is a directory, and whether the new one is, if it exists.
+    pub(super) fn check_rename(
+        &mut self,
+        old: &Place,
+        new: &Place,
+        flags: u32,
+    ) -> CallResult<(bool, Option<bool>)> {
+        let exchanges = flags & libc::RENAME_EXCHANGE != 0;
+        let [is_directory, replaced] = [old, new].map(|place| match place.has_slash {
+            true => self
+                .resolve_for_kernel(&place.path, Follow::Never)
+                .ok()
+                .and_then(|it| self.is_directory(&it)),
+            false => self.is_directory(place),
+        });
+        let is_directory = is_directory.ok_or(libc::ENOENT)?;
+        let is_new_directory = if exchanges { replaced == Some(true) } else { is_directory };
+        match replaced {
+            None if exchanges => fail(libc::ENOENT),
+            Some(_) if flags & libc::RENAME_NOREPLACE != 0 => fail(libc::EEXIST),
+            _ if (old.has_slash && !is_directory) || (new.has_slash && !is_new_directory) => {
+                fail(libc::ENOTDIR)
+            }
+            _ if old.path == new.path => Ok((is_directory, replaced)),
+            _ if as_path(&new.path).starts_with(as_path(&old.path)) => fail(libc::EINVAL),
+            _ if as_path(&old.path).starts_with(as_path(&new.path)) => {
+                fail(if exchanges { libc::EINVAL } else { libc::ENOTEMPTY })
+            }
+            Some(true) if !is_directory && !exchanges => fail(libc::EISDIR),
+            Some(false) if is_directory && !exchanges => fail(libc::ENOTDIR),
+            _ => Ok((is_directory, replaced)),
+        }
+    }
+
     /// Fails if a rename in a container is impossible, and else makes it one of the container's own files.
     pub(super) fn prepare_rename(
         &mut self,
@@ -307,24 +300,13 @@ impl Kernel {
         }
         self.check_writable(parent(&old.path))?;
         let exchanges = flags & libc::RENAME_EXCHANGE != 0;
-        let is_directory = self.is_directory(old).ok_or(libc::ENOENT)?;
-        let replaced = self.is_directory(new);
+        let (is_directory, replaced) = self.check_rename(old, new, flags)?;
         let view = &self.files.containers.views[index];
         let is_in_root = view.mount_index(&old.path) == 0;
-        match replaced {
-            None if exchanges => return fail(libc::ENOENT),
-            Some(_) if flags & libc::RENAME_NOREPLACE != 0 => return fail(libc::EEXIST),
-            _ if old.path == new.path => return self.adopt(old).and_then(|()| self.adopt(new)),
-            _ if as_path(&new.path).starts_with(as_path(&old.path)) => return fail(libc::EINVAL),
-            _ if as_path(&old.path).starts_with(as_path(&new.path)) => {
-                return fail(if exchanges { libc::EINVAL } else { libc::ENOTEMPTY });
-            }
-            Some(true) if !is_directory && !exchanges => return fail(libc::EISDIR),
-            Some(false) if is_directory && !exchanges => return fail(libc::ENOTDIR),
-            _ if view.holds_mount(&old.path) || view.holds_mount(&new.path) => {
-                return fail(libc::EBUSY);
-            }
-            _ => {}
+        if old.path == new.path {
+            return self.adopt(old).and_then(|()| self.adopt(new));
+        } else if view.holds_mount(&old.path) || view.holds_mount(&new.path) {
+            return fail(libc::EBUSY);
         }
         let moved = [Some(&old.path), exchanges.then_some(&new.path)];
         for path in moved.into_iter().flatten() {

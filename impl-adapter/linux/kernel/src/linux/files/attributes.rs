@@ -13,11 +13,12 @@ use crate::linux::credentials::USER;
 use crate::linux::descriptors::{Body, Descriptor};
 use crate::linux::io::Device;
 use crate::linux::{CallResult, Kernel, emit, fail};
+use crate::survivors::CopyOrigin;
 use libc::{EACCES, EINVAL, ENOENT, EPERM, S_IFCHR, S_IFDIR, S_IFMT};
 use rustix::fs::{Access, Mode, Stat};
 use schism_files_core::{Operation, Ownership};
 use schism_linux_trap::{Plain, Pointer, plain_struct};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const BLOCK: u64 = 4096;
 /// The size of the disk in blocks: 1 TiB.
@@ -110,11 +111,25 @@ pub(super) struct Attributes {
     pub owners: BTreeMap<u64, Ownership>,
     /// That of the file which the running call creates.
     pub next_owner: Option<Ownership>,
-    /// The number that each adopted file had in its base. Programs go on seeing that.
+    /// The number of the original of each copy. Programs go on seeing that.
     pub first_numbers: BTreeMap<u64, u64>,
+    /// Of the overlay's copies of real files, by their numbers.
+    pub origins: BTreeMap<u64, CopyOrigin>,
+    /// The real directories whose times have changed in the overlay.
+    pub dated_directories: BTreeSet<u64>,
 }
 
 impl Attributes {
+    /// The number by which programs know a file.
+    pub(super) fn shown_number(&self, number: u64) -> u64 {
+        self.first_numbers.get(&number).copied().unwrap_or(number)
+    }
+
+    pub(super) fn inherit_times(&mut self, number: u64, original: &Status) {
+        let Status { created, accessed, modified, changed, .. } = *original;
+        self.times.insert(number, Times { created, accessed, modified, changed });
+    }
+
     fn times(&mut self, number: u64, now: Nanoseconds) -> &mut Times {
         let now = Timespec::new(now);
         self.times.entry(number).or_insert(Times {
@@ -264,23 +279,19 @@ impl Kernel {
         } else if is_own {
             return status;
         }
+        let user = if real.st_uid == 0 { 0 } else { USER };
+        let status = Status { user, group: user, ..status };
+        if self.files.attributes.dated_directories.contains(&number) {
+            return status;
+        }
         // Python compares the times of installed files with those in its caches.
         let time = Timespec { seconds: real.st_mtime, nanoseconds: real.st_mtime_nsec as i64 };
-        let user = if real.st_uid == 0 { 0 } else { USER };
-        Status {
-            user,
-            group: user,
-            accessed: time,
-            modified: time,
-            changed: time,
-            created: time,
-            ..status
-        }
+        Status { accessed: time, modified: time, changed: time, created: time, ..status }
     }
 
     /// The status of a file of the real machine. Schism saves its results in the directories of a project while a search
     /// runs, so their times and numbers of links must not show.
-    fn host_status(&mut self, path: &[u8], real: &Stat) -> Status {
+    pub(super) fn host_status(&mut self, path: &[u8], real: &Stat) -> Status {
         if real.st_mode & S_IFMT != S_IFDIR || self.files.paths.aliases.real_path(path).is_none() {
             return self.real_status(real, false);
         }
@@ -310,8 +321,7 @@ impl Kernel {
         }
     }
 
-    /// The status as programs see it. In a container, a file keeps its inode when it is adopted, and each mount is a
-    /// device.
+    /// The status as programs see it. A copy has the inode of its original, and each mount of a container is a device.
     pub(super) fn shown_status(&mut self, place: &Place) -> CallResult<Status> {
         let mut status = self.status_of(place)?;
         let is_file = match place.location {
@@ -321,9 +331,8 @@ impl Kernel {
         };
         if let Some(view) = self.files.containers.view_for(&place.path).filter(|_| is_file) {
             status.device = 3 + view.mount_index(&place.path) as u64;
-            let first = self.files.attributes.first_numbers.get(&(status.inode - 2));
-            status.inode = first.map_or(status.inode, |number| number + 2);
         }
+        status.inode = self.files.attributes.shown_number(status.inode - 2) + 2;
         Ok(status)
     }
 

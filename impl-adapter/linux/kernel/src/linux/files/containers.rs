@@ -240,7 +240,9 @@ impl Kernel {
                 let [user, group] = mount.owner;
                 let owner =
                     [user.unwrap_or(container.user.id), group.unwrap_or(container.user.group)];
-                self.host_file([real.as_os_str().as_bytes(), rest].concat(), owner)
+                let real = [real.as_os_str().as_bytes(), rest].concat();
+                self.files.paths.uses.push(FileUse::AliasLookup(real.clone()));
+                self.host_file(real, owner)
             }
         };
         found.or_else(|| {
@@ -267,9 +269,8 @@ impl Kernel {
     }
 
     /// A real file gets the given owner, since its real one differs between computers.
-    fn host_file(&mut self, real: Vec<u8>, [user, group]: [u32; 2]) -> Option<BaseFile> {
+    pub(super) fn host_file(&mut self, real: Vec<u8>, [user, group]: [u32; 2]) -> Option<BaseFile> {
         let path = as_path(&real);
-        self.files.paths.uses.push(FileUse::AliasLookup(real.clone()));
         let data = fs::symlink_metadata(path).ok()?;
         let target = data.is_symlink().then(|| fs::read_link(path).ok()).flatten();
         let attributes = ImageFile {

@@ -210,10 +210,10 @@ impl Kernel {
             let data = [IoSlice::new(&bytes[..count as usize])];
             Ok(rustix::io::pwritev2(file, &data, offset, real_flags)? as u64)
         })?;
-        self.touch(number);
         if count == 0 {
             return Ok((0, None));
         }
+        self.touch(number);
         self.announce(id, libc::IN_MODIFY);
         let find_bytes = || -> CallResult<std::ops::Range<u64>> {
             let end = match position {
@@ -341,6 +341,8 @@ impl Kernel {
             Ok(0)
         };
         self.change_file(id, &call, &allocate)?;
+        let number = self.file(id)?.number;
+        self.touch(number);
         if clears && offset < old_length {
             let count = (end.min(old_length) - offset) as usize;
             self.publish_content(id, &|| {

@@ -317,11 +317,16 @@ impl Kernel {
 
     /// Ends the watches of a file that has no name and is not open.
     pub(crate) fn announce_if_gone(&mut self, file: u64) {
+        let attributes = &self.files.attributes;
+        let file = attributes.shown_number(file);
         let is_unlinked = |id: &ObjectId| match &self.descriptors[*id].body {
             Body::Watcher(watcher) => watcher.watches.get(&file).is_some_and(|it| it.is_unlinked),
             _ => false,
         };
-        let is_it = |id: ObjectId| matches!(&self.descriptors[id].body, Body::File(it) if it.number == file);
+        let is_it = |id: ObjectId| match &self.descriptors[id].body {
+            Body::File(open) => attributes.shown_number(open.number) == file,
+            _ => false,
+        };
         if self.files.watchers.all.iter().any(is_unlinked)
             && !self.descriptors.open_objects().into_iter().any(is_it)
         {

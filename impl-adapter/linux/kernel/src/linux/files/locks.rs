@@ -1,7 +1,7 @@
 //! Locks of files; see flock(2) and "Advisory record locking" in fcntl(2). Real locks would not do: the
 //! hosts of a machine count as one owner, and programs outside would see them.
 
-use crate::linux::descriptors::{Descriptor, ObjectId};
+use crate::linux::descriptors::{Body, Descriptor, ObjectId};
 use crate::linux::processes::Id;
 use crate::linux::threads::Wait;
 use crate::linux::{CallResult, Kernel, NEVER, fail};
@@ -113,6 +113,27 @@ impl Kernel {
             .locks
             .retain(|lock| lock.owner.origin().is_none_or(|it| (it.0, it.1) != (mount, node)));
         self.threads.wake(Wait::Lock);
+    }
+
+    /// Lets the locks that a container or the machine has on the file `old` concern the file `new`.
+    pub(super) fn move_locks(&mut self, container: Option<usize>, [old, new]: [u64; 2]) {
+        let container_of = |owner: Owner| match owner {
+            Owner::Process(id) => self.processes.all.get(&id)?.container,
+            Owner::Object(id) | Owner::Whole(id) => match &self.descriptors[id].body {
+                Body::File(file) => file.container,
+                _ => None,
+            },
+            Owner::Foreign { origin: ((container, _), ..), .. } => Some(container),
+        };
+        for lock in self.files.locks.iter_mut().filter(|lock| lock.file == old) {
+            if container_of(lock.owner) == container {
+                lock.file = new;
+            }
+        }
+        // A thread that waits asks again, and finds the lock of the copy.
+        if self.files.wanted_locks.values().any(|lock| lock.file == old) {
+            self.threads.wake(Wait::Lock);
+        }
     }
 
     /// Frees the range of a lock, as far as its owner holds it.

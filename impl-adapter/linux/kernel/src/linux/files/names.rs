@@ -24,6 +24,15 @@ use std::path::PathBuf;
 const HERE: u64 = libc::AT_FDCWD as u64;
 
 impl Files {
+    /// The number for a name of a listing that the real directory lacks.
+    fn number_at(&mut self, path: &[u8]) -> u64 {
+        let overlay = &self.paths.overlay;
+        match overlay.has(path).then(|| rustix::fs::lstat(overlay.real_path(path))) {
+            Some(Ok(status)) => self.number(&status),
+            _ => self.special_number(path),
+        }
+    }
+
     /// Records a new FIFO or socket on the disk. The recorder leaves it out, since it holds no data.
     pub(super) fn add_special(&mut self, real: &[u8], status: &Stat) -> CallResult {
         let (directory, file) =
@@ -201,17 +210,18 @@ impl Kernel {
     ) -> CallResult {
         let lookup = if flags.has(AtFlags::FOLLOW) { flags } else { flags | AtFlags::NO_FOLLOW };
         let mut old = self.find_place(old_directory, old_path, lookup)?;
+        let is_directory = self.status_of(&old)?.mode & libc::S_IFMT == libc::S_IFDIR;
         let new = self.find_name(directory, path, Change::Create)?;
-        if self.files.containers.current.is_some() {
-            self.status_of(&old)?;
-        }
-        let Location::Own(_) = new.location else { return self.refuse_new_name(&new) };
+        let Location::Own(exact) = &new.location else { return self.refuse_new_name(&new) };
         self.check_same_mount([&old.path, &new.path])?;
         self.check_link_source(&old)?;
         self.check_new_name(&new)?;
         self.adopt_parent(&new.path, SharedUseKind::Change)?;
         self.adopt(&mut old)?;
         if self.files.paths.overlay.has(&new.path) {
+            if matches!(old.location, Location::Object(id) if self.is_real_file(id)) {
+                old = self.resolve_for_kernel(&old.path, Follow::Never)?;
+            }
             self.copy_before_change(&mut old, Change::Edit)?;
         }
         let (from, follow) = match old.location {
@@ -219,7 +229,9 @@ impl Kernel {
             Location::Object(id) if self.file(id)?.is_own => {
                 (real_link(&self.file(id)?.file), rustix::fs::AtFlags::SYMLINK_FOLLOW)
             }
-            _ => return self.status_of(&old).and(fail(EXDEV)),
+            // Linux refuses any directory, but first checks the new name.
+            _ if is_directory => (parent(exact).to_vec(), rustix::fs::AtFlags::empty()),
+            _ => return fail(EXDEV),
         };
         let to = new.real();
         let arguments = [HERE, FIRST, HERE, SECOND, follow.bits().into()];
@@ -254,7 +266,7 @@ impl Kernel {
             None => {}
         }
         if removes_directory {
-            self.claim_directory(&mut place, libc::ENOTEMPTY)?;
+            self.claim_empty_directory(&mut place)?;
         } else if self.is_writable_directory(&place) {
             return fail(libc::EISDIR);
         } else {
@@ -294,9 +306,9 @@ impl Kernel {
     ) -> CallResult {
         let mut old = self.find_name(old_directory, old_path, Change::Edit)?;
         let mut new = self.find_name(directory, path, Change::Edit)?;
-        // Like overlayfs, this moves no real files along with their directory. `mv` then copies them.
-        self.claim_directory(&mut old, EXDEV)?;
-        self.claim_directory(&mut new, libc::ENOTEMPTY)?;
+        if old.last_dots.or(new.last_dots).is_none() {
+            self.prepare_real_rename(&mut old, &mut new, flags)?;
+        }
         self.rename(old, new, flags)
     }
 
@@ -316,31 +328,32 @@ impl Kernel {
             Recorded { number: libc::SYS_renameat2, arguments: &arguments, texts: &[&from, &to] };
         let flags = RenameFlags::from_bits_retain(flags);
         let [moved, other] = [&old, &new].map(|place| self.find_watched(place));
+        let inodes = [&from, &to].map(|real| rustix::fs::lstat(&real[..]).map(|it| it.st_ino));
         self.record(&call, &mut |_| {
             rustix::fs::renameat_with(CWD, &from[..], CWD, &to[..], flags).and(Ok(0))
         })?;
         self.forget_doubt(&new.path);
+        // Nothing happens if both names lead to one file.
+        if inodes[0] == inodes[1] {
+            return Ok(());
+        }
         self.touch_parent(&from);
         self.touch_parent(&to);
-        if old.path != new.path {
-            self.publish_new_name([&old.path, &new.path], &|from| Edit::Rename {
-                from,
-                flags: flags.bits(),
-            });
-            let replaced = [&new.path[..], DELETED].concat();
-            let swap: &[u8] = b"/ (exchanged)";
-            let exchanges = flags.contains(RenameFlags::EXCHANGE);
-            self.move_open_paths(&new.path, if exchanges { swap } else { &replaced });
-            self.move_open_paths(&old.path, &new.path);
-            if let Some(file) = moved {
-                self.announce_rename([&old.path, &new.path], file, other.filter(|_| !exchanges));
-            }
-            if exchanges {
-                self.move_open_paths(swap, &old.path);
-                other
-                    .into_iter()
-                    .for_each(|it| self.announce_rename([&new.path, &old.path], it, None));
-            }
+        self.publish_new_name([&old.path, &new.path], &|from| Edit::Rename {
+            from,
+            flags: flags.bits(),
+        });
+        let replaced = [&new.path[..], DELETED].concat();
+        let swap: &[u8] = b"/ (exchanged)";
+        let exchanges = flags.contains(RenameFlags::EXCHANGE);
+        self.move_open_paths(&new.path, if exchanges { swap } else { &replaced });
+        self.move_open_paths(&old.path, &new.path);
+        if let Some(file) = moved {
+            self.announce_rename([&old.path, &new.path], file, other.filter(|_| !exchanges));
+        }
+        if exchanges {
+            self.move_open_paths(swap, &old.path);
+            other.into_iter().for_each(|it| self.announce_rename([&new.path, &old.path], it, None));
         }
         Ok(())
     }
@@ -538,8 +551,9 @@ impl Kernel {
         for (name, inode, kind) in found {
             let number = match inode {
                 Some(inode) => self.files.number_of(device, inode),
-                None => self.files.special_number(&[&directory.path[..], b"/", &name].concat()),
+                None => self.files.number_at(&[&directory.path[..], b"/", &name].concat()),
             };
+            let number = self.files.attributes.shown_number(number);
             let length = (20 + name.len()).next_multiple_of(8);
             let head = [number + 2, entries.len() as u64 + 1];
             let mut entry =

@@ -71,13 +71,16 @@ impl Kernel {
         if flags.has(OpenFlags::PATH_ONLY) {
             flags.0 &= libc::O_PATH | libc::O_CLOEXEC | libc::O_DIRECTORY | libc::O_NOFOLLOW;
         }
+        let path = self.read_path(path)?;
+        let is_exclusive = flags.has(OpenFlags::CREATE | OpenFlags::EXCLUSIVE);
         let follow = match flags {
-            _ if flags.has(OpenFlags::CREATE | OpenFlags::EXCLUSIVE) => Follow::Never,
+            _ if is_exclusive || (flags.has(OpenFlags::CREATE) && path.ends_with(b"/")) => {
+                Follow::Never
+            }
             _ if flags.has(OpenFlags::NO_FOLLOW) => Follow::BeforeSlash,
             _ => Follow::Always,
         };
-        let mut place =
-            self.resolve_within(directory, &self.read_path(path)?, follow, restrictions)?;
+        let mut place = self.resolve_within(directory, &path, follow, restrictions)?;
         if matches!(place.location, Location::Host)
             && flags.has(OpenFlags::CREATE | OpenFlags::TRUNCATE)
             && self.files.paths.hide_host_file(&place.path)
@@ -86,7 +89,7 @@ impl Kernel {
         }
         self.prepare_overlay(&mut place, flags)?;
         self.prepare_opening(&mut place, flags)?;
-        if flags.has(OpenFlags::TRUNCATE) || follow == Follow::Never {
+        if flags.has(OpenFlags::TRUNCATE) || is_exclusive {
             self.forget_doubt(&place.path);
         } else if flags.reads() {
             self.verify_known(&place.path);
@@ -98,7 +101,7 @@ impl Kernel {
                 .fifo_at(real)
                 .filter(|_| !flags.has(OpenFlags::PATH_ONLY))
             {
-                Some(_) if follow == Follow::Never => return fail(EEXIST),
+                Some(_) if is_exclusive => return fail(EEXIST),
                 Some(_) if flags.has(OpenFlags::DIRECTORY) => return fail(ENOTDIR),
                 Some(number) => return self.open_fifo(self.check_own_channel(number)?, flags),
                 None => {
@@ -134,8 +137,10 @@ impl Kernel {
         }
         let change = match flags {
             _ if flags.has(OpenFlags::CREATE | OpenFlags::EXCLUSIVE) => Change::Create,
-            _ if flags.has(OpenFlags::TRUNCATE) => Change::Replace,
-            _ if flags.writes() => Change::Edit,
+            _ if flags.has(OpenFlags::TRUNCATE) && !flags.has(OpenFlags::DIRECTORY) => {
+                Change::Replace
+            }
+            _ if changes_file(flags) => Change::Edit,
             _ if flags.has(OpenFlags::CREATE) => Change::Create,
             _ => return Ok(()),
         };
@@ -302,10 +307,8 @@ impl Kernel {
         if is_new || flags.has(OpenFlags::TRUNCATE) {
             self.touch(file.number);
         }
-        if is_new {
-            self.touch_parent(real);
-        }
         if is_new && !flags.has(OpenFlags::TEMPORARY) {
+            self.touch_parent(real);
             self.publish_creation(path)?;
         } else if !is_new && flags.has(OpenFlags::TRUNCATE) {
             self.publish(path, crate::volume::Edit::SetLength(0));
@@ -331,11 +334,12 @@ impl Kernel {
         match self.files.paths.host_entry(&place.path).clone() {
             Entry::Missing(_) if flags.has(OpenFlags::CREATE) => self.refuse_new_name(place),
             Entry::Missing(error) => fail(error),
+            _ if flags.has(OpenFlags::CREATE) && place.has_slash => fail(EISDIR),
             _ if flags.has(OpenFlags::CREATE | OpenFlags::EXCLUSIVE) => fail(EEXIST),
             Entry::Directory if flags.has(OpenFlags::TEMPORARY) => {
                 self.refuse_change(&place.path, EACCES)
             }
-            Entry::Directory if changes_file(flags) => fail(EISDIR),
+            Entry::Directory if changes_file(flags) || flags.has(OpenFlags::CREATE) => fail(EISDIR),
             Entry::File if changes_file(flags) => self.refuse_change(&place.path, EACCES),
             Entry::Other if !flags.has(OpenFlags::PATH_ONLY) => unsupported(format!(
                 "for `{}`, a device, FIFO or socket of the real machine",
@@ -421,13 +425,9 @@ impl Kernel {
         if changes_file(flags) {
             self.adopt_open_file(id)?;
             if self.is_real_file(id) {
-                let path = self.describe_object(id);
-                let mut place = self.resolve_for_kernel(&path, Follow::Never)?;
+                let mut place =
+                    self.resolve_for_kernel(&self.describe_object(id), Follow::Never)?;
                 self.copy_before_change(&mut place, Change::Edit)?;
-                if let Location::Own(real) = &place.location {
-                    let body = self.open_own(&path, real, flags, 0)?;
-                    return Ok(self.add_opened(body, flags));
-                }
             }
         }
         let body = match &self.descriptors[id].body {
@@ -445,10 +445,15 @@ impl Kernel {
                     Body::File(Box::new(OpenFile { file, listing: None, ..(**old).clone() }))
                 }
             }
+            Body::File(old) if old.is_directory => return fail(EISDIR),
             Body::File(old) => return self.refuse_change(&old.path.clone(), EACCES),
             _ => return fail(libc::ENXIO),
         };
-        Ok(self.add_opened(body, flags))
+        let descriptor = self.add_opened(body, flags);
+        if flags.has(OpenFlags::TRUNCATE) {
+            self.announce(self.descriptors.find(descriptor)?, libc::IN_MODIFY);
+        }
+        Ok(descriptor)
     }
 
     /// memfd_create(2).
@@ -499,7 +504,10 @@ impl Kernel {
 
     /// Dates the directory that holds a real path.
     pub(super) fn touch_parent(&mut self, real: &[u8]) {
-        if let Ok(status) = rustix::fs::lstat(parent(real.strip_suffix(b"/").unwrap_or(real))) {
+        let directory = parent(real.strip_suffix(b"/").unwrap_or(real));
+        if let Some(number) = self.date_real_directory(directory) {
+            self.touch(number);
+        } else if let Ok(status) = rustix::fs::lstat(directory) {
             let number = self.files.number(&status);
             self.touch(number);
         }

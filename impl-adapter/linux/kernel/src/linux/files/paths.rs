@@ -283,6 +283,12 @@ impl Paths {
         self.mounts.iter().any(|mount| mount.path == path)
     }
 
+    /// Whether one of the node's folders or an alias is at a path, or below it.
+    pub(super) fn holds_mount(&self, path: &[u8]) -> bool {
+        let mounts = self.mounts.iter().map(|mount| &mount.path[..]);
+        mounts.chain(self.aliases.paths()).any(|mount| below(mount, path).is_some())
+    }
+
     /// The real path, if this one is in the node's folders.
     pub(super) fn own_path(&mut self, path: &[u8]) -> Option<Vec<u8>> {
         if self.overlay.has(path) {
@@ -330,7 +336,7 @@ impl Kernel {
         if let Some(location) = self.locate_in_container(path) {
             return location;
         }
-        match self.files.paths.own_path(path) {
+        match self.files.paths.own_path(path).or_else(|| self.files.paths.claim_hard_link(path)) {
             Some(real) => Location::Own(real),
             // The real `/dev/shm` stays visible, like the real `/tmp`.
             None if below(path, b"/dev/shm").is_some() => Location::Host,

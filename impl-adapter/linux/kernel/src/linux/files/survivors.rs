@@ -194,6 +194,7 @@ impl Files {
             self.attributes.has_fifos |= kind == FileType::Fifo;
             let number = self.number(&rustix::fs::lstat(path)?);
             self.attributes.touch(number, file.modified);
+            self.attributes.origins.extend(file.origin.map(|origin| (number, origin)));
             self.synced_elsewhere.extend(file.is_synced.then_some(number));
             modes.extend((kind != FileType::Symlink).then_some((real, file.mode)));
         }
@@ -244,6 +245,7 @@ impl Files {
                 .modified(number)
                 .map_or(Ok(0), Timespec::to_nanoseconds)
                 .unwrap_or(0),
+            origin: self.attributes.origins.get(&number).copied(),
             is_synced: data.is_file() && self.synced_elsewhere.contains(&number),
         });
         if data.is_dir() {
