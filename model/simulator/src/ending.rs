@@ -179,6 +179,12 @@ pub trait HealedCluster<N: Node> {
         None
     }
 
+    /// Whether the `judge` of a target file would reject the run if it ended now, and had only the operations with these
+    /// indices.
+    fn is_rejected_by_judge(&self, _operations: &[usize]) -> bool {
+        false
+    }
+
     /// Whether this read has broken a promise for good, so that waiting for its node would only cost time.
     fn breaks_promise(&self, _read: usize) -> bool {
         false

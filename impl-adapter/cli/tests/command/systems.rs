@@ -39,6 +39,8 @@ mod injection_points;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod inputs;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod lagging_views;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod later_changes;
 mod listeners;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]

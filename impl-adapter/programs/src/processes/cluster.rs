@@ -6,7 +6,7 @@ use super::client::{Clients, Endpoint, Leadership, Reply};
 use super::operator_protocol::Order;
 use super::shell::Shell;
 use super::system::{self, Group, NodeSpec, Topology};
-use super::workload::{ClientRet, ErasedWorkload, FIRST_OWN_KEY};
+use super::workload::{ClientRet, ErasedWorkload, FIRST_OWN_KEY, RunSoFar};
 use crate::Task;
 use schism::any_node::{AnyNode, AnyOp, AnyRet};
 use schism::history::Moment;
@@ -101,6 +101,13 @@ pub(super) trait Hosts {
     fn launch(&mut self, node: NodeId, words: Launch) -> Result<()>;
     /// Notes that the program of a node has accepted a connection at its port for clients.
     fn note_listening(&mut self, node: NodeId, port: u16);
+    /// See [`Judge::rejects`](super::judge::Judge::rejects).
+    fn is_rejected_by_judge(
+        &self,
+        workload: &ErasedWorkload,
+        run: RunSoFar<'_>,
+        operations: &[usize],
+    ) -> bool;
     /// Passes a change on to those who keep a record of their own.
     fn publish(&mut self, _change: Change<'_>) {}
 

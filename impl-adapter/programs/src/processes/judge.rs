@@ -5,19 +5,22 @@ mod events;
 mod process;
 
 use super::system::{JudgeCommand, Topology};
-use super::workload::Workload;
+use super::workload::{ErasedWorkload, Workload};
 use crate::{lock, printable};
 use corrupt::corrupted_runs;
-use events::Events;
+pub(super) use events::Events;
 use process::{Decision, JudgeProcess, LINES_MAX, NoVerdict, blames_event};
+use schism::any_node::{AnyNode, AnySpec};
 use schism::campaign::is_cancelled;
 use schism::check::External;
-use schism::observation::Observation;
+use schism::history::History;
+use schism::kernel_version::KernelVersion;
+use schism::observation::{Observation, observe};
 use schism::secrets::{mask_of_value, without_digests};
 use schism::seed::Seed;
 use schism::trace::{End, JUDGE_PROPERTY};
 use schism::verdict::{Failure, Violation};
-use schism::{Property, Verdict};
+use schism::{Node, Property, Trace, Verdict};
 use schism_target_file::judge_files::Invocation;
 use schism_target_file::template::Values;
 use std::collections::BTreeMap;
@@ -31,12 +34,20 @@ const TIMEOUTS_MAX: u32 = 3;
 /// Maximum number of characters of the clause that identifies a failure.
 const CLAUSE_MAX: usize = 120;
 
+/// Whether a judge and the final test commands get a wait for replicas that lag. Failures that were saved on earlier
+/// versions had none. It is a correction, so the [corrected](KernelVersion::corrected) forms of those versions have it.
+pub(super) fn awaits_lagging_replicas(kernel: KernelVersion) -> bool {
+    kernel.number() >= 7 || kernel == kernel.corrected()
+}
+
 /// Asks the judge about each run.
 pub(super) struct Judge {
     system: Arc<Topology>,
     command: JudgeCommand,
     /// By a digest of the input.
     decisions: Mutex<BTreeMap<u64, Result<Decision, NoVerdict>>>,
+    /// Whether it has rejected each unfinished run, by a digest of the input.
+    rejections: Mutex<BTreeMap<u64, bool>>,
     /// The processes that wait for their next run.
     idle: Mutex<Vec<JudgeProcess>>,
     timeouts: AtomicU32,
@@ -45,9 +56,45 @@ pub(super) struct Judge {
 }
 
 impl Judge {
-    pub(super) fn new(system: Arc<Topology>, command: JudgeCommand) -> Judge {
-        let (decisions, idle, timeouts, usual_lines) = Default::default();
-        Judge { system, command, decisions, idle, timeouts, usual_lines }
+    /// `None` if the system has no judge.
+    pub(super) fn of(system: &Topology) -> Option<Arc<Judge>> {
+        let (command, system) = (system.judge.clone()?, Arc::new(system.clone()));
+        let (decisions, rejections, idle, timeouts, usual_lines) = Default::default();
+        Some(Arc::new(Judge {
+            system,
+            command,
+            decisions,
+            rejections,
+            idle,
+            timeouts,
+            usual_lines,
+        }))
+    }
+
+    /// Whether the judge rejects an unfinished run of some nodes, given only the operations with these indices. The
+    /// answer decides only whether the final reads go on, so an error of the judge is left to its final verdict.
+    pub(super) fn rejects<N: Node<Spec = AnySpec>>(
+        &self,
+        workload: &ErasedWorkload,
+        (trace, nodes): (&Trace<N>, u32),
+        operations: &[usize],
+    ) -> bool {
+        let operations = operations.iter().map(|index| trace.history.operations[*index].clone());
+        let history = History { operations: operations.collect() };
+        let mut input = String::new();
+        observe(trace, nodes).with_values::<AnyNode>(&history, &[], &[], &mut |run| {
+            input = (workload.unfinished_events)(run);
+        });
+        let key = Seed(0).fork_by_hash(&input).0;
+        if let Some(known) = lock(&self.rejections).get(&key) {
+            return *known;
+        }
+        let is_rejected = self.timeouts.load(Ordering::Relaxed) < TIMEOUTS_MAX
+            && matches!(self.ask(&input), Ok(Decision::Fail(_)));
+        if !is_cancelled() {
+            lock(&self.rejections).insert(key, is_rejected);
+        }
+        is_rejected
     }
 
     fn decide(&self, events: &Events) -> Result<Decision, NoVerdict> {

@@ -52,6 +52,10 @@ pub(in crate::processes) enum ToOperator {
     Order(Order),
     /// A command has ended; without a result if its machine went down.
     Ended(JobId, Option<Printed>),
+    /// The answer to [`Notice::AsksJudge`].
+    Judged {
+        is_rejected: bool,
+    },
 }
 
 /// A message that the operator handles in order.
@@ -181,6 +185,8 @@ pub(in crate::processes) enum Transfer {
 /// A message of the operator.
 #[derive(Serialize, Deserialize)]
 pub(in crate::processes) enum Notice {
+    /// The operator waits for the opinion of the judge on the run so far, with the operations that have these indices.
+    AsksJudge(Vec<usize>),
     Request {
         node: u32,
         life: u32,

@@ -65,6 +65,7 @@ struct ProcessFactory {
     system: Arc<Topology>,
     workload: &'static ErasedWorkload,
     prepared: Arc<Preparation>,
+    judge: Option<Arc<Judge>>,
     /// Whether the programs can have faults of machines, as soon as that is known.
     machine_check: OnceLock<Result<(), String>>,
 }
@@ -96,7 +97,7 @@ impl System {
     pub fn simulate_as<S: Workload>(self) -> Result<Check<External<S>>, Error> {
         let (system, check) =
             typed_check::<S>(self.with_working_version(TimeKind::Virtual).into_topology())?;
-        let erased = in_virtual_time(with_both_times(&system, check.clone()))?;
+        let erased = in_virtual_time(with_both_times(&system, Judge::of(&system), check.clone()))?;
         Ok(check.with_time_of(&erased))
     }
 
@@ -174,7 +175,8 @@ fn check_with_promise<W: Workload>(
     system: Topology,
     save_history: SaveHistory<W>,
 ) -> Check<External<W>> {
-    W::add_checker(&system.clone(), check_of(system, Box::new(save_history)))
+    let judge = Judge::of(&system);
+    W::add_checker(&system.clone(), check_of(system, judge, Box::new(save_history)))
 }
 
 /// The system with the operations of `W`, and its check.
@@ -190,28 +192,45 @@ fn erased_check<W: Workload>(
     save_history: HistorySaver<W>,
 ) -> Option<Check<AnyNode>> {
     ErasedWorkload::of::<W>().verify(system).ok()?;
-    Some(with_both_times(system, W::add_checker(system, check_of(system.clone(), save_history))))
+    let judge = Judge::of(system);
+    let check = W::add_checker(system, check_of(system.clone(), judge.clone(), save_history));
+    Some(with_both_times(system, judge, check))
 }
 
-fn with_both_times<W: Workload>(system: &Topology, check: Check<External<W>>) -> Check<AnyNode> {
+fn with_both_times<W: Workload>(
+    system: &Topology,
+    judge: Option<Arc<Judge>>,
+    check: Check<External<W>>,
+) -> Check<AnyNode> {
     let shared = Arc::new(system.clone());
     let programs = Arc::clone(&shared);
     let mut check =
         check.with_programs(move || programs.program_files()).with_images(&system.images());
     check.subject.set_sources(system.clone());
-    check.with_virtual_time(SimulatedProcesses::new::<W>(shared))
+    check.with_virtual_time(SimulatedProcesses::new::<W>(shared, judge))
 }
 
 fn real_time_runner(
     system: Arc<Topology>,
     workload: &'static ErasedWorkload,
+    judge: Option<Arc<Judge>>,
 ) -> Box<dyn Runner<Untyped>> {
     let (prepared, machine_check) = (Arc::default(), OnceLock::new());
-    Box::new(RealTimeRunner::new(ProcessFactory { system, workload, prepared, machine_check }))
+    Box::new(RealTimeRunner::new(ProcessFactory {
+        system,
+        workload,
+        prepared,
+        judge,
+        machine_check,
+    }))
 }
 
 /// A check of this system with the operations of `W`, without the property of its promise.
-fn check_of<W: Workload>(system: Topology, save_history: HistorySaver<W>) -> Check<External<W>> {
+fn check_of<W: Workload>(
+    system: Topology,
+    judge: Option<Arc<Judge>>,
+    save_history: HistorySaver<W>,
+) -> Check<External<W>> {
     let timing = Timing {
         client_timeout: system.client_timeout,
         linger: if system.has_other_operations() { TRANSACTION_LINGER } else { LINGER },
@@ -219,7 +238,7 @@ fn check_of<W: Workload>(system: Topology, save_history: HistorySaver<W>) -> Che
         ..Timing::DEFAULT
     };
     let system = Arc::new(system);
-    let runner = real_time_runner(Arc::clone(&system), ErasedWorkload::of::<W>());
+    let runner = real_time_runner(Arc::clone(&system), ErasedWorkload::of::<W>(), judge.clone());
     let mut new = schism::check::check_on(TypedRunner { runner, save_history })
         .with_default_settle(super::system::SETTLE)
         .survives(system.survives.clone())
@@ -229,8 +248,8 @@ fn check_of<W: Workload>(system: Topology, save_history: HistorySaver<W>) -> Che
     if system.has_other_operations() {
         new = new.clients(4);
     }
-    if let Some(command) = system.judge.clone() {
-        new.subject.add_for_clients(Arc::new(Judge::new(Arc::clone(&system), command)));
+    if let Some(judge) = judge {
+        new.subject.add_for_clients(judge);
     }
     new = system.skipped_clauses.iter().fold(new, |new, clause| new.skip_clause(clause.name()));
     if system.has_sticky_clients {
@@ -347,7 +366,7 @@ impl ClusterFactory for ProcessFactory {
                 .map_err(|error| std::io::Error::other(error.to_string()))?
                 .into(),
         };
-        let system = (system, Arc::clone(&self.prepared));
+        let system = (system, Arc::clone(&self.prepared), self.judge.clone());
         let (workload, schedule) = (self.workload, self.complete(schedule));
         let cluster = RealCluster::start(system, workload, &new_folder(), &schedule, None).await;
         cluster.map_err(|error| self.without_secrets(&error))

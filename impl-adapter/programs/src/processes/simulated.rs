@@ -16,6 +16,7 @@ mod volumes;
 
 use super::assertions::assertion_variables;
 use super::cluster::simulated::main;
+use super::judge::Judge;
 use super::links::NetworkKind;
 use super::operator_protocol::Place;
 use super::system::{NodeSpec, RoleContainer, Source, Topology};
@@ -63,6 +64,7 @@ type PreparedFiles = Result<Arc<[u8]>, String>;
 struct Simulated {
     system: Arc<Topology>,
     workload: &'static ErasedWorkload,
+    judge: Option<Arc<Judge>>,
     start_operator: fn(&Boot) -> Result<Machine, String>,
     kernel: KernelVersion,
     code: Arc<Code>,
@@ -242,13 +244,17 @@ pub(super) struct SimulatedProcesses {
 
 impl SimulatedProcesses {
     /// The system, for a check with the operations of `W`.
-    pub(super) fn new<W: Workload>(system: Arc<Topology>) -> SimulatedProcesses {
+    pub(super) fn new<W: Workload>(
+        system: Arc<Topology>,
+        judge: Option<Arc<Judge>>,
+    ) -> SimulatedProcesses {
         static FAMILIES: AtomicU64 = AtomicU64::new(0);
         schism_linux_kernel::sampling::cancel_machines_if(schism::campaign::is_cancelled);
         let code = Arc::new(Code::new(Arc::clone(&system)));
         let version = |kernel| Simulated {
             system: Arc::clone(&system),
             workload: ErasedWorkload::of::<W>(),
+            judge: judge.clone(),
             start_operator: |boot| Machine::start(boot, || main(ErasedWorkload::of::<W>())),
             kernel,
             code: Arc::clone(&code),

@@ -13,12 +13,14 @@ pub(super) mod stream;
 pub(super) use jepsen::own_requests;
 pub use json_spec::JsonSpec;
 
+use super::judge::Events;
 use super::system::{Promise, Topology};
 use schism::any_node::{AnyNode, AnyOp, AnyRet, AnySpec, erase, restore};
 use schism::check::{Check, External};
 use schism::history::History;
 use schism::judge::sticky_sessions::with_sticky_sessions;
 use schism::judge::{Consistent, EventuallyConsistent, KeepsWrites};
+use schism::observation::Observation;
 use schism::seed::Draws;
 use schism::simulator::catch_panic_text;
 use schism::simulator::ending::find_violation;
@@ -72,7 +74,7 @@ pub(super) type SetUpRequest = (ClientOp, &'static str);
 type PromisedProperty<S> = Arc<dyn Property<External<S>>>;
 
 /// A trace, and the number of its nodes.
-type RunSoFar<'a> = (&'a Trace<AnyNode>, u32);
+pub(super) type RunSoFar<'a> = (&'a Trace<AnyNode>, u32);
 
 /// A specification whose operations clients can send.
 pub(super) trait Workload: Spec {
@@ -138,6 +140,8 @@ pub(super) struct ErasedWorkload {
     pub allows_stale_reads: fn(&Topology) -> bool,
     /// See [`find_violation`].
     pub judge_responses: fn(&Topology, RunSoFar<'_>, &History<AnySpec>) -> Option<Violation>,
+    /// The input of a judge for a run that goes on.
+    pub unfinished_events: fn(&Observation<'_, AnyNode>) -> String,
     pub final_reads: fn(&Topology, &History<AnySpec>) -> Vec<AnyOp>,
     pub set_up_requests: fn(&Topology, u64) -> Vec<SetUpRequest>,
     pub service_read: fn(&Topology) -> Option<ClientOp>,
@@ -180,6 +184,7 @@ impl ErasedWorkload {
                     }
                     find_violation(&[property], run, &restore::<W>().history(history))
                 },
+                unfinished_events: unfinished_events::<W>,
                 final_reads: |system, history| {
                     let sent = history.operations.iter().map(|it| (restore::<W>().op)(&it.op));
                     W::final_reads(system, &Vec::from_iter(sent))
@@ -202,6 +207,14 @@ impl ErasedWorkload {
             }
         }
     }
+}
+
+fn unfinished_events<W: Workload>(run: &Observation<'_, AnyNode>) -> String {
+    let mut text = String::new();
+    run.with_values::<External<W>>(&restore::<W>().history(run.history), &[], &[], &mut |run| {
+        text = Events::text_so_far(run);
+    });
+    text
 }
 
 /// Extends `reads` by the [`Spec::read_back`] of each operation, without duplicates.
@@ -235,8 +248,8 @@ fn add_model_checker<S: Spec>(promise: Promise, check: Check<External<S>>) -> Ch
     }
 }
 
-/// The property of [`add_model_checker`] that allows stale reads. A `judge` cannot be asked while the cluster runs, so
-/// `keeps writes` stands in for it.
+/// The property of [`add_model_checker`] that allows stale reads. With a `judge`, the final reads also wait for
+/// `keeps writes`, which needs no further process.
 fn lag_tolerant_model_property<S: Spec>(system: &Topology) -> Option<PromisedProperty<S>> {
     Some(match system.promise {
         Promise::Consistent(model) => Arc::new(Consistent::new(model)),

@@ -1,11 +1,12 @@
-//! Asks the properties that allow stale reads whether they would accept the final reads. The quiesce phase polls until
-//! they do, so it never stops at an answer that only needs more time.
+//! Asks the properties that allow stale reads, and a judge, whether they would accept the final reads. The quiesce phase
+//! polls until they do, so it never stops at an answer that only needs more time.
 
 use super::Cluster;
 use crate::catch_panic_text;
 use schism_core::node::Node;
 use schism_history::history::History;
 use schism_history::id::NodeId;
+use schism_history::spec::Spec;
 use schism_history::verdict::{Verdict, Violation};
 use schism_properties::judge::Property;
 use schism_recording::observation::{Observation, observe};
@@ -52,11 +53,23 @@ pub(super) struct Acceptance {
     rejected: Option<u64>,
     /// The length of the history at the last judgement.
     judged: usize,
+    /// Whether the judge has rejected the last round, and that follows the probe.
+    is_failing: bool,
+    /// Whether an earlier series has ended like that. The run then fails, so no further wait is needed.
+    has_failed: bool,
 }
 
 impl Acceptance {
     pub(super) const fn new() -> Acceptance {
-        Acceptance { first: 0, repeated: Vec::new(), lost: Vec::new(), rejected: None, judged: 0 }
+        Acceptance {
+            first: 0,
+            repeated: Vec::new(),
+            lost: Vec::new(),
+            rejected: None,
+            judged: 0,
+            is_failing: false,
+            has_failed: false,
+        }
     }
 
     /// Begins a series at this index of the history.
@@ -64,7 +77,7 @@ impl Acceptance {
         if self.rejected.take().is_some() {
             self.lost.push(self.first..self.judged);
         }
-        Acceptance { first, ..self }
+        Acceptance { first, has_failed: self.has_failed || self.is_failing, ..self }
     }
 
     pub(super) fn note_repeated(&mut self, attempts: impl Iterator<Item = usize>) {
@@ -80,7 +93,8 @@ impl Acceptance {
     }
 
     /// Judges the last round, unless the same `answers` were rejected before. A failure that the run also has without
-    /// this series does not count, because no wait can remove it.
+    /// this series does not count, because no wait can remove it. That does not hold for a judge, which may miss a
+    /// write in the same words with stale reads as with none.
     pub(super) fn judge<N: Node>(&mut self, cluster: Cluster<'_, N>, answers: u64) {
         let all = &cluster.record_so_far().history.operations;
         self.judged = all.len();
@@ -97,6 +111,11 @@ impl Acceptance {
                 .judge_responses(&History { operations: kept.map(|(it, _)| it.clone()).collect() })
         };
         let found = judge_first(all.len());
-        self.rejected = (found.is_some() && found != judge_first(self.first)).then_some(answers);
+        let is_rejected = found.is_some() && found != judge_first(self.first);
+        let kept = Vec::from_iter((0..all.len()).filter(|index| counts[*index]));
+        let judge_rejects = !is_rejected && !self.has_failed && cluster.is_rejected_by_judge(&kept);
+        self.is_failing = judge_rejects
+            && all[..self.first].iter().any(|it| it.is_probe() && !N::Spec::is_read(&it.op));
+        self.rejected = (is_rejected || judge_rejects).then_some(answers);
     }
 }

@@ -206,11 +206,11 @@ const ADMIN_REQUEST: Row = Row {
     steps: "c0 -> n1 put k1 1; disturb n1 configure 7; c0 -> n1 get k1; crash n1",
     ..RUST_NODE
 };
-/// Schism cannot know that a judge of custom operations or a test allows a lag. Real time would take minutes.
+/// Real time would take minutes.
 const LONG_WAIT: Row = Row {
     settle_seconds: 400,
     steps: "c0 -> n1 put k1 1; c0 -> n1 get k2",
-    impossible: &[Way::Judge, Way::Tests, Way::RealTime],
+    impossible: &[Way::RealTime],
     ..ASYNCHRONOUS
 };
 

@@ -1,6 +1,7 @@
 //! Describes a cluster of programs to the quiesce phase, and compares the digests of its nodes.
 
 use super::{FIRST_OWN_KEY, Hosts, ProcessCluster};
+use crate::processes::judge::awaits_lagging_replicas;
 use crate::processes::system::{Group, Promise};
 use schism::any_node::{AnyNode, AnyOp, AnySpec};
 use schism::history::{History, Outcome};
@@ -51,7 +52,8 @@ where
 {
     fn rules(&self) -> Rules {
         let rules = Rules {
-            allows_stale_reads: (self.workload.allows_stale_reads)(&self.system),
+            allows_stale_reads: (self.workload.allows_stale_reads)(&self.system)
+                || self.asks_judge(),
             repeats_recurring_reads: self.hosts.kernel().has(KernelBehaviour::RecurringAnswers),
             ..Rules::new(self.state.timing.settle, &self.state.claim)
         };
@@ -127,12 +129,22 @@ where
         let run = (self.record_so_far(), self.nodes.len() as u32);
         (self.workload.judge_responses)(&self.system, run, history)
     }
+
+    fn is_rejected_by_judge(&self, operations: &[usize]) -> bool {
+        let run = (self.record_so_far(), self.nodes.len() as u32);
+        self.asks_judge() && self.hosts.is_rejected_by_judge(self.workload, run, operations)
+    }
 }
 
 impl<H: Hosts> ProcessCluster<H>
 where
     Self: Backend<Node = AnyNode>,
 {
+    /// Whether the final reads go on until a judge accepts them.
+    fn asks_judge(&self) -> bool {
+        self.system.judge.is_some() && awaits_lagging_replicas(self.hosts.kernel())
+    }
+
     /// Compares the digests and the member lists of the nodes, and reads what the writers have written.
     pub(super) async fn inspect_replicas(&mut self) -> Result<()> {
         self.await_restarts().await?;

@@ -15,13 +15,14 @@ use crate::processes::diagnosis::{explain_failed_set_up, with_cause};
 use crate::processes::exit::{
     EXIT, RECOVERY_TIME, describe_exit, describe_failed_start, describe_output,
 };
+use crate::processes::judge::Judge;
 use crate::processes::links::{LinkSetting, Links};
 use crate::processes::machine::{Machine, fault_that_needs_library, unpack_library};
 use crate::processes::program::{Launcher, Program, start_together};
 use crate::processes::shell::{RealShell, Shell};
 use crate::processes::system::Topology;
 use crate::processes::watchdog::Watchdog;
-use crate::processes::workload::ErasedWorkload;
+use crate::processes::workload::{ErasedWorkload, RunSoFar};
 use schism::any_node::{AnyNode, AnyOp, AnyRet};
 use schism::fault::{ActionTraits, Fault, LinkFault};
 use schism::fault_timeline::recorder::ObservedCluster;
@@ -55,6 +56,7 @@ pub(in crate::processes) type RealCluster = ProcessCluster<RealHosts>;
 /// The processes of a cluster on this machine, and the links between them.
 pub(in crate::processes) struct RealHosts {
     prepared: Arc<Preparation>,
+    judge: Option<Arc<Judge>>,
     launcher: Launcher,
     folder: PathBuf,
     pub(super) nodes: Vec<RealNode>,
@@ -219,6 +221,15 @@ impl Hosts for RealHosts {
         Ok(())
     }
 
+    fn is_rejected_by_judge(
+        &self,
+        workload: &ErasedWorkload,
+        run: RunSoFar<'_>,
+        operations: &[usize],
+    ) -> bool {
+        self.judge.as_ref().is_some_and(|judge| judge.rejects(workload, run, operations))
+    }
+
     fn note_listening(&mut self, node: NodeId, _: u16) {
         self.nodes[node.index()].has_listened = true;
     }
@@ -247,7 +258,7 @@ impl RealCluster {
     /// # Errors
     /// A program cannot be started, or a node is not ready in time.
     pub(in crate::processes) async fn start(
-        (system, prepared): (Arc<Topology>, Arc<Preparation>),
+        (system, prepared, judge): (Arc<Topology>, Arc<Preparation>, Option<Arc<Judge>>),
         workload: &'static ErasedWorkload,
         folder: &Path,
         schedule: &Schedule<AnyOp>,
@@ -291,6 +302,7 @@ impl RealCluster {
         let hosts = RealHosts {
             facts: RealFacts::new(&addresses, &system, schedule.kernel()),
             prepared,
+            judge,
             launcher,
             folder: folder.to_owned(),
             nodes,
@@ -613,7 +625,7 @@ impl RealCluster {
         backup: (PathBuf, NodeId),
         reads: &[AnyOp],
     ) -> Result<Vec<(AnyOp, AnyRet)>> {
-        let system = (Arc::clone(&self.system), Arc::clone(&self.hosts.prepared));
+        let system = (Arc::clone(&self.system), Arc::clone(&self.hosts.prepared), None);
         let Timing { client_timeout, settle, .. } = self.state.timing;
         let timing = Timing { client_timeout, settle, ..Timing::DEFAULT };
         let schedule = Schedule { timing, ..Schedule::new(self.nodes.len() as u32) };

@@ -18,7 +18,7 @@ use crate::processes::program::with_path;
 use crate::processes::shell::Shell;
 use crate::processes::shell::remote::{BACKUP_FOLDER, Commands, RemoteShell};
 use crate::processes::system::{Source, Topology};
-use crate::processes::workload::{ClientRet, ErasedWorkload};
+use crate::processes::workload::{ClientRet, ErasedWorkload, RunSoFar};
 use schism::any_node::{AnyNode, AnyOp};
 use schism::kernel_version::KernelVersion;
 use schism::schedule::Timing;
@@ -32,7 +32,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::{Error, Result, Write};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -54,6 +54,8 @@ struct SimulatedHosts {
     kernel: KernelVersion,
     command_limit: Duration,
     commands: Commands,
+    /// The answers to [`Notice::AsksJudge`], once the simulator is connected.
+    rejections: Option<mpsc::Receiver<bool>>,
     /// The stages that the simulator has ordered, and that have not begun.
     stages: VecDeque<Stage>,
     /// Number of orders so far.
@@ -158,6 +160,17 @@ impl Hosts for SimulatedHosts {
         self.remote(node).send(Request::Listens(port));
     }
 
+    /// The judge runs outside of the simulation, and gets the simulator's record. No simulated time passes.
+    fn is_rejected_by_judge(
+        &self,
+        _: &ErasedWorkload,
+        _: RunSoFar<'_>,
+        operations: &[usize],
+    ) -> bool {
+        Notice::AsksJudge(operations.to_vec()).send();
+        self.rejections.as_ref().is_some_and(|answers| answers.recv() == Ok(true))
+    }
+
     fn publish(&mut self, change: Change<'_>) {
         match change {
             Change::Invoked(operation, id, node, op) => {
@@ -242,6 +255,7 @@ impl SimulatedCluster {
             kernel: KernelVersion::from_byte(kernel),
             command_limit: system.command_limit(),
             commands: Commands::default(),
+            rejections: None,
             stages: VecDeque::new(),
             handled: 0,
             is_starting: false,
@@ -274,12 +288,15 @@ impl SimulatedCluster {
         cluster.first_serving =
             start.serving.as_ref().map(|all| all.iter().copied().map(NodeId).collect());
         let (sender, commands) = (cluster.sender.clone(), cluster.hosts.commands.clone());
+        let (answers, rejections) = mpsc::channel();
+        cluster.hosts.rejections = Some(rejections);
         std::thread::Builder::new().spawn(move || {
             loop {
                 match decode(&guest::receive()) {
                     // Ignore errors: the cluster stays until the machine ends.
                     ToOperator::Order(order) => _ = sender.send(ClusterEvent::Ordered(order)),
                     ToOperator::Ended(job, result) => commands.end(job, result),
+                    ToOperator::Judged { is_rejected } => _ = answers.send(is_rejected),
                 }
             }
         })?;

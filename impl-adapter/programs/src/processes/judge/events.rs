@@ -11,7 +11,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// The events of a run.
-pub(super) struct Events {
+pub(in crate::processes) struct Events {
     /// A line for each.
     pub text: String,
     list: Vec<Event>,
@@ -141,6 +141,15 @@ fn sorted_drafts<W: Workload>(run: &Observation<'_, External<W>>) -> Vec<Draft> 
 impl Events {
     pub(super) fn of<W: Workload>(run: &Observation<'_, External<W>>) -> Events {
         Events::of_drafts(run, sorted_drafts(run), run.ended)
+    }
+
+    /// The text of a run that goes on, as if it ended with its last event.
+    pub(in crate::processes) fn text_so_far<W: Workload>(
+        run: &Observation<'_, External<W>>,
+    ) -> String {
+        let drafts = sorted_drafts(run);
+        let ended = drafts.last().map(|last| last.at).unwrap_or_default();
+        Events::of_drafts(run, drafts, ended).text
     }
 
     /// The run before its keys were written again, if they were. A judge that looks only at the last reads would

@@ -2,12 +2,14 @@
 //! tells it what happens to the nodes, and adds what it sees to the record.
 
 mod actions;
+mod backups;
 mod containers;
 mod control;
 mod diagnosis;
 mod exits;
 mod facts;
 mod inspection;
+mod lag;
 mod own_checks;
 mod quiet_periods;
 mod traffic;
@@ -26,20 +28,20 @@ use crate::processes::operator_protocol::{
     Answer, Findings, Notice, Order, Printed, Request, Stage, Start, ToOperator, Transfer, decode,
     encode,
 };
-use schism::any_node::{AnyOp, AnyRet, AnySpec};
-use schism::behaviour::Topic;
+use backups::Restored;
+use schism::any_node::{AnyOp, AnySpec};
 use schism::campaign::is_cancelled;
 use schism::check::Stopwatch;
 use schism::check::internal::RunOptions;
 use schism::fact_reader::Leadership;
 use schism::fault::{ActionTraits, OperatorStep, Standing};
-use schism::history::{Moment, Operation, Outcome};
+use schism::history::{Moment, Operation};
 use schism::kernel_version::KernelBehaviour;
 use schism::schedule::Timing;
 use schism::seed::{Draws, Seed};
 use schism::simulator::{Harness, MachineState, Operator, ProbeTest, Run, execute_with_harness};
 use schism::trace::ProgramRemarks;
-use schism::trace::{BackupRecord, End, Exchange, Remarks, Trace};
+use schism::trace::{End, Exchange, Remarks, Trace};
 use schism::{ClientId, Event, Io, Node, NodeId, RequestId, Schedule, Time};
 use schism_linux_kernel::{Alias, Boot, Clocks, Input, JobId, Machine, Output, Packet};
 use schism_linux_node::{Arrival, arrival, packet};
@@ -81,15 +83,8 @@ pub(super) struct SystemHarness {
     awaited: RefCell<String>,
     /// The nodes whose next lives have the keys of `upgraded`.
     upgraded: RefCell<BTreeSet<NodeId>>,
+    final_tests: lag::FinalTests,
     state: RefCell<State>,
-}
-
-#[derive(Clone)]
-struct Restored {
-    number: usize,
-    node: u32,
-    archive: Arc<[u8]>,
-    reads: Vec<String>,
 }
 
 /// A message between the operator's machine and a node.
@@ -245,6 +240,7 @@ impl SystemHarness {
             last_look: RefCell::new(Stopwatch::start()),
             awaited: RefCell::default(),
             upgraded: RefCell::default(),
+            final_tests: lag::FinalTests::default(),
             state: RefCell::new(State {
                 machines: vec![MachineState::Running(0); schedule.nodes as usize],
                 actions: vec![ActionState::default(); schedule.nodes as usize],
@@ -493,6 +489,7 @@ impl SystemHarness {
                     self.give_up(run, &reason);
                 }
             }
+            Notice::AsksJudge(operations) => self.ask_judge(run, &operations),
             Notice::Waiting(text) => _ = self.awaited.replace(crate::printable(&text)),
             Notice::UnusedPort(node) => self.note_unused_port(run, NodeId(node)),
             Notice::SeeksServing => self.mark_nodes(run),
@@ -615,32 +612,6 @@ impl SystemHarness {
         state.send(now, Transit::To(node, Some(life), Message::Request(request, bytes)));
         Ok(())
     }
-
-    /// Starts a new cluster with a backup, and returns what clients read there.
-    fn read_backup(&self, restored: Restored) -> Result<Vec<(AnyOp, AnyRet)>, String> {
-        let mut header = self.header.clone();
-        if self.system.kernel.has(KernelBehaviour::DistinctStreams) {
-            header.seed = header.seed.fork_by_hash("restored");
-        }
-        let mut harness = SystemHarness::new(Arc::clone(&self.system), &header);
-        harness
-            .first_stage
-            .replace(Some(Stage::Steps { tries_digest: false, samples_metrics: false }));
-        harness.restored = Some(restored);
-        let trace = harness.execute(&header);
-        match (trace.end, trace.remarks.violation) {
-            (_, Some(violation)) => return Err(violation.explanation),
-            (End::Unreliable { reason: text } | End::LimitReached { what: text }, _) => {
-                return Err(text);
-            }
-            _ => {}
-        }
-        let answered = |operation: Operation<AnySpec>| match operation.outcome {
-            Outcome::Ok(answer) => Some((operation.op, answer)),
-            _ => None,
-        };
-        Ok(trace.history.operations.into_iter().filter_map(answered).collect())
-    }
 }
 
 impl SystemHarness {
@@ -680,30 +651,8 @@ impl SystemHarness {
             (trace.end, trace.remarks.violation) = (end, None);
             return;
         }
-        let Some(Findings { backups, .. }) = findings else { return };
-        for backup in backups {
-            if backup.reads.is_empty() && self.system.system.groups.len() > 1 {
-                let text =
-                    "the content of a backup, since each key was also written at another group";
-                trace.remarks.account.leave_out(
-                    Topic::Property,
-                    "backup of a group",
-                    text.to_owned(),
-                );
-            }
-            let number = backup.number;
-            let archive = Arc::clone(&archives[&number]);
-            trace.backups.push(BackupRecord {
-                node: NodeId(backup.node),
-                began: moments[&backup.began],
-                ended: moments[&backup.ended],
-                restored: self.read_backup(Restored {
-                    number,
-                    node: backup.node,
-                    archive,
-                    reads: backup.reads,
-                }),
-            });
+        if let Some(Findings { backups, .. }) = findings {
+            self.record_backups(trace, backups, (&moments, &archives));
         }
     }
 }
@@ -799,7 +748,8 @@ impl Harness<Server> for SystemHarness {
         schedule: &Schedule<AnyOp>,
         is_whole: bool,
     ) -> Option<Box<dyn Harness<Server>>> {
-        Some(Box::new(self.with_missing_volumes(schedule, is_whole)?))
+        let next = self.with_missing_volumes(schedule, is_whole);
+        Some(Box::new(next.or_else(|| self.with_other_pause(schedule))?))
     }
 
     fn request_sent(&self, _: usize, operation: &Operation<AnySpec>) {

@@ -188,7 +188,7 @@ impl SystemHarness {
         }
     }
 
-    fn run_to_end(&self, run: &mut ServerRun<'_, '_>, test: TestRun) {
+    pub(super) fn run_to_end(&self, run: &mut ServerRun<'_, '_>, test: TestRun) {
         if self.state.borrow_mut().tests.add(test).is_ok() {
             self.wait_for_tests(run, run.now() + self.test_limit() * 2);
         }
@@ -286,8 +286,7 @@ impl SystemHarness {
         let has_settled = matches!(end, End::Settled { unanswered_read: None, .. });
         for test in commands {
             if has_settled && !run.is_over() && run.trace().remarks.violation.is_none() {
-                run.note(None, format!("{} starts", test.name));
-                self.run_to_end(run, test);
+                self.run_final_command(run, test);
             }
         }
         self.watch_restarts(run);

@@ -82,16 +82,25 @@ impl SystemHarness {
         if is_whole {
             lock(&self.system.shared_volumes).insert(schedule_key(schedule), shared.clone());
         }
+        let next = self.for_repetition(schedule);
+        next.observations.volumes.borrow_mut().shared = shared;
+        Some(next)
+    }
+
+    /// A new harness for the same run.
+    pub(super) fn for_repetition(&self, schedule: &Schedule<AnyOp>) -> SystemHarness {
         let mut next = SystemHarness::new(Arc::clone(&self.system), schedule);
         next.options = self.options;
+        next.final_tests = self.final_tests.repeated();
         next.serving.clone_from(&self.serving);
         if self.restored.is_some() {
             next.restored.clone_from(&self.restored);
             next.first_stage
                 .replace(Some(super::Stage::Steps { tries_digest: false, samples_metrics: false }));
         }
+        let shared = self.observations.volumes.borrow().shared.clone();
         next.observations.volumes.borrow_mut().shared = shared;
-        Some(next)
+        next
     }
 
     /// Runs a schedule that belongs to no search. This becomes the harness of its last attempt.
