@@ -97,7 +97,8 @@ impl System {
     pub fn simulate_as<S: Workload>(self) -> Result<Check<External<S>>, Error> {
         let (system, check) =
             typed_check::<S>(self.with_working_version(TimeKind::Virtual).into_topology())?;
-        let erased = in_virtual_time(with_both_times(&system, Judge::of(&system), check.clone()))?;
+        let erased =
+            in_virtual_time(with_both_times(&system, Judge::of(&system).as_ref(), check.clone()))?;
         Ok(check.with_time_of(&erased))
     }
 
@@ -194,12 +195,12 @@ fn erased_check<W: Workload>(
     ErasedWorkload::of::<W>().verify(system).ok()?;
     let judge = Judge::of(system);
     let check = W::add_checker(system, check_of(system.clone(), judge.clone(), save_history));
-    Some(with_both_times(system, judge, check))
+    Some(with_both_times(system, judge.as_ref(), check))
 }
 
 fn with_both_times<W: Workload>(
     system: &Topology,
-    judge: Option<Arc<Judge>>,
+    judge: Option<&Arc<Judge>>,
     check: Check<External<W>>,
 ) -> Check<AnyNode> {
     let shared = Arc::new(system.clone());

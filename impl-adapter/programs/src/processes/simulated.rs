@@ -246,7 +246,7 @@ impl SimulatedProcesses {
     /// The system, for a check with the operations of `W`.
     pub(super) fn new<W: Workload>(
         system: Arc<Topology>,
-        judge: Option<Arc<Judge>>,
+        judge: Option<&Arc<Judge>>,
     ) -> SimulatedProcesses {
         static FAMILIES: AtomicU64 = AtomicU64::new(0);
         schism_linux_kernel::sampling::cancel_machines_if(schism::campaign::is_cancelled);
@@ -254,7 +254,7 @@ impl SimulatedProcesses {
         let version = |kernel| Simulated {
             system: Arc::clone(&system),
             workload: ErasedWorkload::of::<W>(),
-            judge: judge.clone(),
+            judge: judge.cloned(),
             start_operator: |boot| Machine::start(boot, || main(ErasedWorkload::of::<W>())),
             kernel,
             code: Arc::clone(&code),

@@ -62,7 +62,8 @@ fn parse_value(level: i32, name: i32, bytes: &[u8]) -> CallResult<u128> {
     }
     let buffer = |size: u128, least| (2 * size.min(BUFFER_SIZE_MAX.into())).max(least);
     Ok(match (level, name, u128::from_le_bytes(value)) {
-        (IPPROTO_IP, IP_TTL | IP_MULTICAST_TTL, MINUS_ONE)
+        (IPPROTO_TCP, TCP_LINGER2, 0)
+        | (IPPROTO_IP, IP_TTL | IP_MULTICAST_TTL, MINUS_ONE)
         | (IPPROTO_IPV6, IPV6_UNICAST_HOPS | IPV6_MULTICAST_HOPS | IPV6_TCLASS, MINUS_ONE) => {
             default
         }
@@ -73,7 +74,6 @@ fn parse_value(level: i32, name: i32, bytes: &[u8]) -> CallResult<u128> {
         | (IPPROTO_IPV6, IPV6_UNICAST_HOPS | IPV6_MULTICAST_HOPS | IPV6_TCLASS, 256..) => {
             return fail(EINVAL);
         }
-        (IPPROTO_TCP, TCP_LINGER2, 0) => default,
         (IPPROTO_TCP, TCP_LINGER2, NEGATIVE..) => MINUS_ONE,
         (IPPROTO_TCP, TCP_LINGER2, seconds) => seconds.min(TIMEOUT_SECONDS_MAX.into()),
         (SOL_SOCKET, SO_RCVBUF, size) => buffer(size, 2304),

@@ -495,8 +495,7 @@ impl SystemHarness {
             Notice::SeeksServing => self.mark_nodes(run),
             Notice::Serving(nodes) => {
                 self.serving.replace(Some(nodes));
-                let reason = "it only had to find the serving nodes".to_owned();
-                run.end(End::Unreliable { reason });
+                run.end(End::Unreliable { reason: "it only had to find the serving nodes".into() });
             }
             Notice::Tests { prefix, folder } => {
                 let tests = &mut self.state.borrow_mut().tests;
@@ -511,8 +510,7 @@ impl SystemHarness {
             Notice::Recovered(nodes) => self.note_recovered(&nodes),
             Notice::Progress { handled, is_busy } => {
                 let state = &mut *self.state.borrow_mut();
-                state.handled = handled;
-                state.is_busy = is_busy;
+                (state.handled, state.is_busy) = (handled, is_busy);
             }
             Notice::Status { node, status } => facts::record_status(run, NodeId(node), status),
             Notice::Elected { node, group, term } => {
