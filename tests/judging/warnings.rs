@@ -47,8 +47,15 @@ fn search(check: Check<Store>, cases: u64) -> CheckReport {
 }
 
 #[test]
-fn traffic_that_stays_high_is_a_warning_with_a_schedule() {
+fn traffic_that_stays_high_fails_and_the_report_says_how_to_accept_it() {
     let result = search(heartbeats(FOR_EVER), 200);
+    assert_eq!(result.property.as_deref(), Some("no traffic"), "{}", result.report);
+    assert!(result.report.contains("warning(WarningKind::Traffic,"), "{}", result.report);
+}
+
+#[test]
+fn traffic_that_subsides_after_minutes_is_a_warning_with_a_schedule() {
+    let result = search(heartbeats(SECOND * 300), 200);
     assert_eq!(result.verdict, CheckVerdict::Pass, "{}", result.report);
     assert!(result.summary.contains("still send 40 messages per second"), "{}", result.summary);
     let [warning] = result.warnings().collect::<Vec<_>>()[..] else { panic!("{}", result.report) };

@@ -162,5 +162,5 @@ pub(crate) fn describe_busy_node(name: &str, survey: &Survey) -> Option<String> 
     let found = survey.warnings.iter().rfind(|warning| warning.kind == WarningKind::BusyLoop);
     let activity = found.map_or("has a thread that runs without waiting", |it| &it.text);
     let advice = "A long computation without system calls is slowed down like a loop that waits, and needs real time";
-    survey.is_busy.then(|| format!("\n{name} {activity}. {advice}."))
+    survey.busy_for.map(|_| format!("\n{name} {activity}. {advice}."))
 }

@@ -29,6 +29,8 @@ pub struct RunOptions {
     pub lists_points: bool,
     /// Whether this is a control case: after the last step, the services forget all that they stored since the setup.
     pub forgets_data: bool,
+    /// The time that a program gets beyond its grace period, to show whether its shutdown ever ends.
+    pub extra_grace: std::time::Duration,
 }
 
 impl RunOptions {

@@ -1,4 +1,4 @@
-//! Warnings: behaviour of a node that breaks no property, but is usually a bug.
+//! Warnings: behaviour of a node that breaks no property, but may show a bug.
 
 use schism_history::error::Error;
 use schism_history::id::NodeId;
@@ -142,10 +142,25 @@ pub enum WarningLevel {
     /// It is not reported.
     Allow,
     /// The result lists it, and the check passes.
-    #[default]
     Warn,
     /// It is a failure, which is shrunk and saved like any other.
     Deny,
+    /// It is a failure if it shows a bug. The result lists it if a correct system can do the same.
+    #[default]
+    Auto,
+}
+
+/// How much an occurrence of a warning shows.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Weight {
+    /// A correct system can do the same.
+    Harmless,
+    /// It is a bug unless it ends by itself, which a longer run can show.
+    Suspicion,
+    /// It is a bug if it also occurs without faults.
+    NeedsFault,
+    /// It is a bug.
+    Proof,
 }
 
 /// The level of each kind.
@@ -153,6 +168,17 @@ pub enum WarningLevel {
 pub struct WarningLevels([WarningLevel; WarningKind::ALL.len()]);
 
 impl WarningLevels {
+    pub const fn all(level: WarningLevel) -> WarningLevels {
+        WarningLevels([level; WarningKind::ALL.len()])
+    }
+
+    /// Whether this occurrence is a failure.
+    pub fn fails_at(self, warning: &Warning) -> bool {
+        let level = self.of(warning.kind);
+        level == WarningLevel::Deny
+            || (level == WarningLevel::Auto && warning.weight == Weight::Proof)
+    }
+
     pub const fn of(self, kind: WarningKind) -> WarningLevel {
         self.0[kind as usize]
     }
@@ -185,6 +211,8 @@ pub struct Warning {
     pub at: Option<Time>,
     /// The name of the node in reports: that of its service, or else one such as `n3`.
     pub node_name: String,
+    #[doc(hidden)]
+    pub weight: Weight,
 }
 
 impl Warning {
@@ -204,6 +232,7 @@ impl Warning {
             details: Vec::new(),
             at: None,
             node_name: node.to_string(),
+            weight: Weight::Harmless,
         }
     }
 
@@ -211,6 +240,29 @@ impl Warning {
     #[must_use]
     pub fn with_details(self, details: Vec<String>) -> Warning {
         Warning { details, ..self }
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_weight(self, weight: Weight) -> Warning {
+        Warning { weight, ..self }
+    }
+
+    /// Whether both have the same kind and cause.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_like(&self, other: &Warning) -> bool {
+        self.kind == other.kind && self.cause == other.cause
+    }
+
+    /// Adds it to a list, which keeps the first of the heaviest for each kind and cause.
+    #[doc(hidden)]
+    pub fn add_to(self, known: &mut Vec<Warning>) {
+        match known.iter_mut().find(|it| it.is_like(&self)) {
+            Some(earlier) if earlier.weight < self.weight => *earlier = self,
+            Some(_) => {}
+            None => known.push(self),
+        }
     }
 
     /// Sets the time.
@@ -246,8 +298,12 @@ pub struct Survey {
     pub resources: std::collections::BTreeMap<(WarningKind, String), u64>,
     /// The warnings of this incarnation.
     pub warnings: Vec<Warning>,
-    /// Whether a thread is busy, perhaps for too short a time to raise a warning.
-    pub is_busy: bool,
+    /// For how long a thread has been busy until now, perhaps too briefly to raise a warning.
+    pub busy_for: Option<std::time::Duration>,
+    /// The number of threads of all processes, without those that were started for one connection.
+    pub standing_threads: u64,
+    /// Whether the stop signal has no effect, because the first process of a container has no handler for it.
+    pub drops_stop_signal: bool,
     /// Whether a socket waits for TCP connections.
     pub listens: bool,
     /// A sentence for each group of waiting threads.

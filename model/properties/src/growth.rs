@@ -3,7 +3,7 @@
 //! A short run can only raise a suspicion, since pools fill up and timeouts free resources late. A warning needs many
 //! repetitions, or a long wait.
 
-use schism_core::warning::{Warning, WarningKind};
+use schism_core::warning::{Warning, WarningKind, Weight};
 use schism_history::id::NodeId;
 use schism_history::numbers::format_number;
 use schism_recording::idle_periods::{IdlePeriod, REPETITIONS_MIN};
@@ -19,6 +19,8 @@ const TRAFFIC_FACTOR: u64 = 2;
 const TRAFFIC_MARGIN: u64 = 10;
 /// The number of repetitions that confirms a leak, and the idle time after the last.
 pub const LEAK_REPETITIONS: usize = 6;
+/// Pools fill up within this number of repetitions, so growth in all of them is a bug unless it is freed later.
+pub const POOL_REPETITIONS: usize = 20;
 const LEAK_CONFIRMATION: Duration = Duration::from_secs(60);
 
 /// Adds the warnings that the idle periods show, and notes which kinds they have checked.
@@ -70,7 +72,7 @@ fn compare_traffic(periods: &[IdlePeriod], remarks: &mut Remarks) {
             format_number(usual)
         );
         let warning = Warning::new(WarningKind::Traffic, after.busiest_node, "", text);
-        remarks.warnings.push(warning.at(after.until));
+        remarks.warnings.push(warning.with_weight(Weight::Suspicion).at(after.until));
     }
     remarks.checked_warnings.insert(WarningKind::Traffic);
 }
@@ -142,6 +144,8 @@ fn find_leak(
             amount(last),
             samples.len()
         );
-        Warning::new(*kind, node, sort, text).at(samples[last].until)
+        let weight =
+            if samples.len() < POOL_REPETITIONS { Weight::Harmless } else { Weight::Suspicion };
+        Warning::new(*kind, node, sort, text).with_weight(weight).at(samples[last].until)
     })
 }

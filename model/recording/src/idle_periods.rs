@@ -51,15 +51,25 @@ pub struct IdleLog {
     pub is_closed: bool,
     by_second: Vec<u64>,
     by_node: Vec<u64>,
+    last_sent: Vec<Time>,
 }
 
 impl IdleLog {
     pub fn count_message(&mut self, from: NodeId, now: Time) {
+        if self.last_sent.len() <= from.index() {
+            self.last_sent.resize(from.index() + 1, Time::ZERO);
+        }
+        self.last_sent[from.index()] = now;
         let second = (now.0.saturating_sub(self.since.0) / 1_000_000) as usize;
         if !self.is_closed && second < SECONDS_MAX {
             increment(&mut self.by_second, second);
             increment(&mut self.by_node, from.index());
         }
+    }
+
+    /// When a node has last sent a message to another one, in the whole run.
+    pub fn last_sent(&self, node: NodeId) -> Time {
+        self.last_sent.get(node.index()).copied().unwrap_or(Time::ZERO)
     }
 
     pub fn restart(&mut self, now: Time) {

@@ -67,7 +67,7 @@ fn hide_in_remarks(remarks: &mut Remarks, secrets: &Secrets) {
     let Remarks {
         errors, error_messages, unreadable_answers, doubts, violation, unconverged, notes, warnings, slowed_computation, logs,
         unsettled, programs, exchanges, traffic, own_checks, account, last_activity, missed_claim, availability_notes,
-        check_error, end_messages, waiting_threads,
+        check_error, end_messages, waiting_threads, suspicions,
         // Properties compare these.
         fact_lines: _, groups: _, scrapes: _,
         // These have only numbers, names of threads and Schism's own words.
@@ -75,7 +75,7 @@ fn hide_in_remarks(remarks: &mut Remarks, secrets: &Secrets) {
         thread_delays: _, split_writes: _, link_latency: _, exited: _, restarts: _, life_changes: _, sightings: _,
         quiesced_at: _, failing_version: _, has_failed_set_up: _, injection_points: _,
         evidence_without_faults: _, panic_function: _, repeated_reads: _, system_calls: _, fault_hits: _,
-        has_forgotten_data: _, flushes: _, has_unprinted_defect: _,
+        has_forgotten_data: _, flushes: _, has_unprinted_defect: _, standing_threads: _,
     } = remarks;
     let (mut quotes, mut sentences): (Vec<&mut String>, Vec<&mut String>) = Default::default();
     for (index, error) in errors {
@@ -105,7 +105,7 @@ fn hide_in_remarks(remarks: &mut Remarks, secrets: &Secrets) {
         let is_quote = [Topic::Action, Topic::Error].contains(&topic);
         if is_quote { &mut quotes } else { &mut sentences }.push(note);
     }
-    for warning in warnings {
+    for warning in warnings.iter_mut().chain(suspicions) {
         secrets.hide_in_message(&mut warning.cause);
         sentences.push(&mut warning.text);
         quotes.extend(&mut warning.details);

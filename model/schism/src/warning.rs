@@ -1,7 +1,7 @@
-//! Warnings: behaviour of a node that breaks no property, but is usually a bug.
+//! Warnings: behaviour of a node that breaks no property, but may show a bug.
 //!
-//! A pass lists the warnings of its runs. Like a lint, each kind can be allowed or denied with
-//! [`Check::warning`](crate::check::Check::warning). A denied warning is a failure.
+//! A warning that shows a bug is a failure. A pass lists those that a correct system can have too. Like a lint, each
+//! kind can get another level with [`Check::warning`](crate::check::Check::warning).
 
 #[doc(hidden)]
 pub use schism_core::warning::*;

@@ -7,7 +7,7 @@ use super::process::Process;
 use schism_core::fault::{Fault, FaultKind, Standing, is_version_change};
 use schism_core::node::Node;
 use schism_core::schedule::Action;
-use schism_core::warning::{PeerWait, Survey, SurveyScope, Warning, WarningKind};
+use schism_core::warning::{PeerWait, Survey, SurveyScope, Warning, WarningKind, Weight};
 use schism_history::history::Outcome;
 use schism_history::id::NodeId;
 use schism_history::spec::Spec;
@@ -16,13 +16,20 @@ use schism_recording::idle_periods::{IDLE_MIN, Outage, REPETITIONS_MIN};
 use schism_recording::trace::{End, HALF_OPEN_LABEL, Remarks};
 use std::collections::BTreeMap;
 
-/// Whether a cluster may have other members, other programs or other load for the rest of the run.
-fn has_lasting_effect(fault: &Fault) -> bool {
+/// Whether a cluster may have other members or other programs for the rest of the run.
+fn changes_programs(fault: &Fault) -> bool {
     match fault {
         Fault::Disturb { name, lasts, .. } => lasts.is_none() || is_version_change(name),
-        Fault::Act { .. } | Fault::Available { .. } => true,
+        _ => matches!(fault, Fault::Act { .. }),
+    }
+}
+
+/// Whether it may have these, or another load.
+fn has_lasting_effect(fault: &Fault) -> bool {
+    match fault {
+        Fault::Available { .. } => true,
         Fault::PadValues { bytes } => *bytes > 0,
-        _ => fault.kind() == Some(FaultKind::Holds),
+        _ => changes_programs(fault) || fault.kind() == Some(FaultKind::Holds),
     }
 }
 
@@ -47,14 +54,11 @@ pub(super) fn excuse_slowed_computation(end: &mut End, remarks: &mut Remarks) {
 }
 
 impl<N: Node> Simulator<'_, N> {
-    /// Records the warnings that a node has raised. Of those with one cause, a run keeps the first.
+    /// Records the warnings that a node has raised.
     #[cold]
     pub(super) fn take_warnings(&mut self, id: NodeId) {
         for warning in std::mem::take(&mut self.process(id).io.host.warnings) {
-            let known = &mut self.trace.remarks.warnings;
-            if !known.iter().any(|it| it.kind == warning.kind && it.cause == warning.cause) {
-                known.push(warning.at(self.now));
-            }
+            warning.at(self.now).add_to(&mut self.trace.remarks.warnings);
         }
     }
 
@@ -66,17 +70,34 @@ impl<N: Node> Simulator<'_, N> {
     pub(super) fn survey_threads(&mut self, id: NodeId, scope: SurveyScope) -> Option<Survey> {
         use WarningKind::{BusyLoop, Deadlock, Exception, ForcedStop, HiddenCrash};
         let mut survey = self.survey(id, scope)?;
-        self.process(id).io.host.warnings.append(&mut survey.warnings);
+        self.process(id).io.host.warnings.extend_from_slice(&survey.warnings);
         self.take_warnings(id);
+        self.find_busy_thread(id, &survey);
         let remarks = &mut self.trace.remarks;
         remarks.checked_warnings.extend([Exception, HiddenCrash, ForcedStop, BusyLoop, Deadlock]);
-        if survey.is_busy && self.end.is_some() {
-            remarks.suspected_warnings.insert(BusyLoop);
-        }
         remarks.waiting_threads.extend(survey.waits.drain(..).map(|wait| (id, wait)));
         remarks.slowed_computation =
             remarks.slowed_computation.take().or(survey.slowed_computation.take());
         Some(survey)
+    }
+
+    /// Suspects a thread that is still busy, and has been for the idle time. A slowed computation may end on a real machine.
+    fn find_busy_thread(&mut self, id: NodeId, survey: &Survey) {
+        let Some(time) = survey.busy_for.filter(|_| survey.slowed_computation.is_none()) else {
+            return;
+        };
+        let kind = WarningKind::BusyLoop;
+        let found = survey.warnings.iter().rfind(|it| it.kind == kind).cloned();
+        // A machine counts only the pauses between the calls of a loop.
+        let idle = self.schedule.idle().unwrap_or_default() / 2;
+        let suspect = match self.end {
+            None => found,
+            Some(_) if time < idle => None,
+            Some(_) => found.or_else(|| {
+                Some(Warning::new(kind, id, "", "has a thread that runs without waiting"))
+            }),
+        };
+        self.trace.remarks.suspicions.extend(suspect.map(|it| it.at(self.now)));
     }
 
     /// Reports the threads that wait on a connection which their server no longer has. Another thread may enforce a
@@ -109,15 +130,16 @@ impl<N: Node> Simulator<'_, N> {
                 let text = format!(
                     "still waits for data on {connections} that {server} no longer has, without a read timeout or keepalive"
                 );
+                let warning =
+                    Warning::new(WarningKind::HalfOpen, *id, format!("port {port}"), &text);
+                let warning = warning.with_details(vec![waits[0].thread.clone()]).at(self.now);
+                let remarks = &mut self.trace.remarks;
                 if is_late && is_only_user {
-                    let warning =
-                        Warning::new(WarningKind::HalfOpen, *id, format!("port {port}"), text);
-                    let details = vec![waits[0].thread.clone()];
-                    self.process(*id).io.host.warnings.push(warning.with_details(details));
-                    self.take_warnings(*id);
+                    warning.with_weight(Weight::Suspicion).add_to(&mut remarks.warnings);
                 } else {
                     is_checked &= !is_only_user;
-                    self.trace.remarks.notes.push((HALF_OPEN_LABEL, format!("{client} {text}")));
+                    remarks.suspicions.extend(is_only_user.then_some(warning));
+                    remarks.notes.push((HALF_OPEN_LABEL, format!("{client} {text}")));
                 }
             }
         }
@@ -215,11 +237,22 @@ impl<N: Node> Simulator<'_, N> {
             Some(_) => SurveyScope::Threads,
         };
         let nodes = (0..self.processes.len()).map(NodeId::from_index);
-        let surveys = nodes.filter_map(|id| Some((id, self.survey_threads(id, scope)?))).collect();
+        let surveys: BTreeMap<NodeId, Survey> =
+            nodes.filter_map(|id| Some((id, self.survey_threads(id, scope)?))).collect();
         self.find_half_open_connections(&surveys);
-        if self.trace.remarks.suspected_warnings.remove(&WarningKind::BusyLoop) {
+        if surveys.values().any(|it| it.busy_for.is_some()) {
             // The run has ended too early to tell.
             self.trace.remarks.checked_warnings.remove(&WarningKind::BusyLoop);
+        }
+        let mut actions = self.schedule.steps.iter().map(|step| &step.action);
+        let remarks = &mut self.trace.remarks;
+        if !surveys.is_empty()
+            && self.end.as_ref().is_some_and(|end| has_recovered(end, remarks))
+            && !actions.any(|it| matches!(it, Action::Fault(fault) if changes_programs(fault)))
+        {
+            remarks
+                .standing_threads
+                .extend(surveys.iter().map(|(id, it)| (*id, it.standing_threads)));
         }
     }
 }

@@ -45,6 +45,7 @@ mod later_changes;
 mod listeners;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod log_patterns;
+mod lost_work;
 mod machines;
 #[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
 mod members;

@@ -45,8 +45,8 @@ pub use linux::{
 pub use packet::{Header, Packet, SegmentKind, address_of, node_at};
 pub use ports::{PORT_OWNERS, server_ports};
 pub use protocol::{
-    Boot, Clocks, Command, Conditions, DiskFaults, Ending, EndlessLoop, ErrorExit, FileEffect,
-    Hits, Input, Job, JobExit, JobId, JobKind, Limits, Nanoseconds, Output, OutputKind,
+    Boot, Circumstances, Clocks, Command, Conditions, DiskFaults, Ending, EndlessLoop, ErrorExit,
+    FileEffect, Hits, Input, Job, JobExit, JobId, JobKind, Limits, Nanoseconds, Output, OutputKind,
     ProcessRole, Step, Stream, Usage, exhausts_computer,
 };
 pub use stack::{Crash, Frame, Stack, crash_signal_name, describe_frames, own_functions};

@@ -10,6 +10,7 @@ mod breakpoints;
 mod busy_loops;
 mod calls;
 mod checks;
+mod circumstances;
 mod clock;
 mod comparison;
 mod computer;
@@ -382,7 +383,8 @@ impl Kernel {
         let mut outputs = OUTPUTS.take();
         outputs.append(&mut self.processes.late_outputs);
         let calls = calls.saturating_add(std::mem::take(&mut self.costly_calls) * COSTLY_CALL);
-        Step { now: self.clocks.now, outputs, wake_at, ending: self.ending, calls }
+        let printer = std::mem::take(&mut self.processes.printer);
+        Step { now: self.clocks.now, outputs, wake_at, ending: self.ending, calls, printer }
     }
 
     /// Reports once that the run has no verdict. The reason follows the node's name.

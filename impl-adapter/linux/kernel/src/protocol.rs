@@ -514,6 +514,19 @@ pub struct ErrorExit {
     pub ending: Ending,
     /// The text that this process has printed just before, also to a file or a pipe.
     pub last_output: String,
+    /// Whether it has run for at least a second.
+    pub has_lasted: bool,
+    /// Those of its last thread.
+    pub circumstances: Circumstances,
+}
+
+/// What can explain an error of a thread.
+#[derive(Clone, Copy, Default, Debug, Serialize, Deserialize)]
+pub struct Circumstances {
+    /// Whether a connection or a resource has just failed it.
+    pub follows_failure: bool,
+    /// Whether it was started for one connection, so that its end takes nothing else away.
+    pub serves_connection: bool,
 }
 
 /// The result of an event.
@@ -529,6 +542,8 @@ pub struct Step {
     pub ending: Option<Ending>,
     /// The number of system calls in the event, as a measure of its cost. Those that start or end a program count as many.
     pub calls: u32,
+    /// What holds for any thread that has printed in the event.
+    pub printer: Circumstances,
 }
 
 impl Step {

@@ -24,8 +24,12 @@ pub struct Survey {
     pub resources: Option<Resources>,
     /// Those of the whole life.
     pub busy_loops: Vec<BusyLoop>,
-    /// Whether a thread may be in a busy loop now, which need not be among these yet.
-    pub is_busy: bool,
+    /// For how long a thread has been busy until now. Its loop need not be among these yet.
+    pub busy_for: Option<Nanoseconds>,
+    /// The number of threads that were not started for one connection.
+    pub standing_threads: u64,
+    /// Whether the stop signal has no effect, because the first process of a container has no handler for it.
+    pub drops_stop_signal: bool,
     /// Whether a socket waits for TCP connections.
     pub listens: bool,
     /// The threads by their ids.

@@ -4,7 +4,7 @@ use crate::has_exception_banner;
 use crate::output::without_colours;
 use schism::NodeId;
 use schism::verdict::message_pattern;
-use schism::warning::{Warning, WarningKind};
+use schism::warning::{Warning, WarningKind, Weight};
 use schism_linux_kernel::{Ending, ErrorExit, ProcessRole};
 
 /// A warning quotes at most this number of the last lines of a process.
@@ -29,8 +29,10 @@ pub(crate) fn error_exit_warning(exit: &ErrorExit, node: NodeId) -> Option<Warni
     if let Some(last) = lines.last() {
         text += &format!(" after `{last}`");
     }
-    Some(
-        Warning::new(WarningKind::Exception, node, message_pattern(&text), text)
-            .with_details(lines),
-    )
+    let warning = Warning::new(WarningKind::Exception, node, message_pattern(&text), text);
+    let weight = match exit.role {
+        ProcessRole::Worker if !exit.circumstances.serves_connection => Weight::Suspicion,
+        _ => Weight::Harmless,
+    };
+    Some(warning.with_details(lines).with_weight(weight))
 }

@@ -4,7 +4,8 @@
 use crate::output::without_colours;
 use schism::NodeId;
 use schism::verdict::message_pattern;
-use schism::warning::{Warning, WarningKind};
+use schism::warning::{Warning, WarningKind, Weight};
+use schism_linux_kernel::Circumstances;
 
 /// The words that precede the traceback of an uncaught exception in Python, each with the code
 /// that it has ended.
@@ -67,8 +68,8 @@ enum Expected {
 #[derive(Default)]
 pub(crate) struct Exceptions {
     expected: Expected,
-    /// The cause and the text of each complete report.
-    found: Vec<(String, String)>,
+    /// The cause, the text and the greatest possible weight of each complete report.
+    found: Vec<(String, String, Weight)>,
 }
 
 impl Exceptions {
@@ -90,7 +91,9 @@ impl Exceptions {
         if let Expected::PythonChain { is_listed, .. } = &mut self.expected {
             *is_listed = false;
         }
-        let warning = |(cause, text)| Warning::new(WarningKind::Exception, node, cause, text);
+        let warning = |(cause, text, weight)| {
+            Warning::new(WarningKind::Exception, node, cause, text).with_weight(weight)
+        };
         self.found.drain(..).map(warning).collect()
     }
 
@@ -106,7 +109,7 @@ impl Exceptions {
             return Expected::RustMessage(shorten(place.trim_end_matches(':')));
         } else if let Some((_, message)) = go {
             let text = format!("recovered from a panic in {HANDLER}: {}", shorten(message));
-            self.found.push((message_pattern(message), text));
+            self.found.push((message_pattern(message), text, Weight::NeedsFault));
         } else if line.ends_with("terminated with exception (report_on_exception is true):") {
             return Expected::RubyMessage;
         }
@@ -171,11 +174,12 @@ impl Exceptions {
             Expected::RustMessage(place) => {
                 let file = place.rsplit('/').next().unwrap_or_default().split(':').next()?;
                 let cause = format!("{} in {file}", message_pattern(line));
-                self.found.push((cause, format!("had a panic at {place}: {}", shorten(line))));
+                let text = format!("had a panic at {place}: {}", shorten(line));
+                self.found.push((cause, text, Weight::Proof));
             }
             Expected::RubyMessage => {
                 let text = format!("has an uncaught exception in a thread: {}", shorten(line));
-                self.found.push((message_pattern(line), text));
+                self.found.push((message_pattern(line), text, Weight::Proof));
             }
         }
         None
@@ -189,8 +193,28 @@ impl Exceptions {
             cause += &format!(" in {function}");
             text += &format!(", at {frame}");
         }
-        self.found.push((cause, text));
+        // A server may answer with an error in this way while another node is away.
+        let weight = match ended {
+            HANDLER => Weight::NeedsFault,
+            _ if DISCONNECTS.contains(&class_of(exception)) => Weight::Suspicion,
+            _ => Weight::Proof,
+        };
+        self.found.push((cause, text, weight));
     }
+}
+
+/// Lowers the weight of an exception if its circumstances can explain it. One that a failed call has raised is a bug
+/// only if the node stays without the work that it has ended.
+#[must_use]
+pub(crate) fn weigh_exception(warning: Warning, printer: Circumstances) -> Warning {
+    let ends_one_request = printer.serves_connection || warning.weight == Weight::NeedsFault;
+    let weight = match (ends_one_request, printer.follows_failure) {
+        (true, true) => Weight::Harmless,
+        (true, false) => Weight::NeedsFault,
+        (false, true) => Weight::Suspicion,
+        (false, false) => warning.weight,
+    };
+    warning.with_weight(weight)
 }
 
 /// Whether this output has a runtime's banner for an uncaught exception or a panic.

@@ -16,7 +16,7 @@ use schism::kernel_version::KernelBehaviour;
 use schism::node::{LateStart, RemotePanic, Unreliable};
 use schism::time::Time;
 use schism::trace::Panic;
-use schism::warning::{Survey, SurveyScope, Warning, WarningKind};
+use schism::warning::{Survey, SurveyScope, Warning, WarningKind, Weight};
 use schism::{Io, Node, NodeId, TimerId};
 use schism_linux_kernel::{
     Boot, Clocks, Ending, ErrorExit, FACT_FILE, Input, Machine, Nanoseconds, Output, Packet, Step,
@@ -433,7 +433,7 @@ impl NodeMachine {
     ) {
         let mut crash = self.scanner.read_step(&step);
         let report = self.scanner.take_defect();
-        io.host.warnings.extend(self.scanner.take_warnings(self.id));
+        let (exceptions, printer) = (self.scanner.take_warnings(self.id), step.printer);
         let has_exited = matches!(step.ending, Some(Ending::Status(_))) && crash.is_none();
         let restart_after = self.restart_after.filter(|_| has_exited);
         let may_survive = io.host.survives_task_panics
@@ -451,6 +451,11 @@ impl NodeMachine {
         let excuse = self.disk.excuse(crash.as_ref(), io).filter(|_| program.accepts_excuse());
         let is_excused = excuse.is_some();
         let may_crash = is_excused || self.faults.excuses_exit(io.monotonic_now());
+        let is_expected = may_crash || io.host.survives_task_panics || self.is_shutting_down();
+        io.host.warnings.extend(exceptions.into_iter().map(|it| match is_expected {
+            true => it.with_weight(Weight::Harmless),
+            false => crate::exceptions::weigh_exception(it, printer),
+        }));
         for output in exits.into_iter().filter(|_| !stops && !may_crash && report.is_none()) {
             if let Output::ErrorExit(exit) = output {
                 program.note_error_exit(*exit, io);
@@ -580,8 +585,11 @@ Output::Facts(bytes) => {
     fn forced_stop(&mut self) -> Option<Warning> {
         (self.is_shutting_down() && !self.is_stop_delayed).then(|| {
             let text = format!("did not stop within {:?}, and was killed", self.grace_period);
-            let waits = self.survey(SurveyScope::Threads).unwrap_or_default().waits;
-            Warning::new(WarningKind::ForcedStop, self.id, "", text).with_details(waits)
+            let survey = self.survey(SurveyScope::Threads).unwrap_or_default();
+            let weight =
+                if survey.drops_stop_signal { Weight::Harmless } else { Weight::Suspicion };
+            let warning = Warning::new(WarningKind::ForcedStop, self.id, "", text);
+            warning.with_details(survey.waits).with_weight(weight)
         })
     }
 
@@ -598,8 +606,9 @@ Output::Facts(bytes) => {
         io: &mut Io<N>,
     ) {
         if self.stage == Stage::Running {
-            self.stage = Stage::ShuttingDown(io.monotonic_now() + self.grace_period);
-            io.after(self.grace_period, Timer::Kill.into());
+            let grace = self.grace_period + io.host.options.extra_grace;
+            self.stage = Stage::ShuttingDown(io.monotonic_now() + grace);
+            io.after(grace, Timer::Kill.into());
             self.run(Some(Input::Terminate), program, io);
         }
     }

@@ -1,7 +1,7 @@
 //! Puts the kernel's survey of a machine into words: warnings, the places where threads wait, and sorts of resources.
 
 use schism::NodeId;
-use schism::warning::{PeerWait, Survey, SurveyScope, Warning, WarningKind};
+use schism::warning::{PeerWait, Survey, SurveyScope, Warning, WarningKind, Weight};
 use schism_linux_kernel::survey::{self as kernel, Blocker, BusyLoop, Resources, ThreadState};
 use schism_linux_kernel::{Clocks, Frame, Input, Machine, Output, Stack, node_at, own_functions};
 use std::collections::BTreeMap;
@@ -30,7 +30,9 @@ pub(crate) fn survey(machine: &mut Machine, node: NodeId, scope: SurveyScope) ->
     let kernel::Survey {
         resources,
         busy_loops,
-        is_busy,
+        busy_for,
+        standing_threads,
+        drops_stop_signal,
         listens,
         mut threads,
         deadlocks,
@@ -46,7 +48,9 @@ pub(crate) fn survey(machine: &mut Machine, node: NodeId, scope: SurveyScope) ->
         resources: resources.as_ref().map(sort_resources).unwrap_or_default(),
         warnings: busy_loops.iter().map(|it| describe_loop(node, it)).chain(deadlocks).collect(),
         waits: if scope == SurveyScope::Warnings { Vec::new() } else { describe_waits(&threads) },
-        is_busy,
+        busy_for: busy_for.map(Duration::from_nanos),
+        standing_threads,
+        drops_stop_signal,
         listens,
         slowed_computation: None,
         connections,
@@ -123,9 +127,8 @@ fn describe_deadlock(node: NodeId, ids: &[i32], threads: &Threads) -> Option<War
         1 => "has a thread that waits for a mutex which no thread can release".to_owned(),
         count => format!("has {count} threads that wait for each other"),
     };
-    Some(
-        Warning::new(WarningKind::Deadlock, node, functions.join(", "), text).with_details(details),
-    )
+    let warning = Warning::new(WarningKind::Deadlock, node, functions.join(", "), text);
+    Some(warning.with_details(details).with_weight(Weight::Proof))
 }
 
 fn describe_blocker(waiter: i32, blocker: Blocker, threads: &Threads) -> String {

@@ -1,16 +1,18 @@
 //! Accounts for each process that ends with an error and does not fail the run, in simulated and in real execution.
 //!
-//! Such an end is a warning if it cannot be intended: the process has left a backtrace, or its node was restarted
-//! although nothing had disturbed it. Any other end may be the program's response to a fault or to a request, so a
-//! pass only lists it as untested.
+//! Such an end is a warning if it cannot be intended: the process has left a backtrace, or nothing had disturbed it. Any
+//! other end may be the program's response to a fault or to a request, so a pass only lists it as untested. The end of
+//! a worker is also a suspicion, until another one has taken its place.
 
 use super::telling_lines::ends_with_backtrace;
 use super::{cause_of_end, last_life, last_lines_of};
 use schism::behaviour::Topic;
+use schism::fault::FaultKind;
 use schism::trace::Remarks;
 use schism::verdict::message_pattern;
-use schism::warning::{Warning, WarningKind};
+use schism::warning::{Warning, WarningKind, Weight};
 use schism::{NodeId, Time};
+use schism_linux_kernel::{ErrorExit, ProcessRole};
 use schism_linux_node::{Defect, has_exception_banner};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,14 +22,14 @@ const QUOTE_MAX: usize = 200;
 const BANNER_LINES: usize = 60;
 
 /// The reason why an end does not fail the run.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 pub(crate) enum Situation<'a> {
     /// A supervisor starts the node again.
     Restart,
     /// A step was stopping the node.
     Stop,
-    /// The node goes on without this program.
-    Child(&'a str),
+    /// The node goes on without this process.
+    Child(&'a ErrorExit),
 }
 
 /// The events before an end that could explain it.
@@ -36,7 +38,9 @@ pub(crate) enum Disturbance {
     None,
     /// The cluster is still starting, so other nodes may not be ready.
     SetUp,
-    /// Some fault has occurred.
+    /// The only fault so far is one graceful stop.
+    OneStop,
+    /// Other faults have occurred.
     Faults,
     /// A fault has damaged the node's files, but the node has started with them.
     Damage,
@@ -44,10 +48,11 @@ pub(crate) enum Disturbance {
 
 impl Disturbance {
     pub(crate) fn of(is_in_set_up: bool, fault_counts: &[u64]) -> Disturbance {
-        match fault_counts.iter().any(|count| *count > 0) {
+        match fault_counts.iter().sum::<u64>() {
             _ if is_in_set_up => Disturbance::SetUp,
-            true => Disturbance::Faults,
-            false => Disturbance::None,
+            0 => Disturbance::None,
+            1 if fault_counts[FaultKind::Stops as usize] == 1 => Disturbance::OneStop,
+            _ => Disturbance::Faults,
         }
     }
 }
@@ -82,8 +87,30 @@ impl AbnormalEnd<'_> {
                 let is_unprovoked = self.disturbance == Disturbance::None && !self.is_killed();
                 (is_crash || is_unprovoked).then_some(WarningKind::HiddenCrash)
             }
-            _ => (has_backtrace && !has_banner()).then_some(WarningKind::Exception),
+            situation => {
+                let has_lasted = matches!(situation, Situation::Child(it) if it.has_lasted);
+                let is_unprovoked = self.disturbance == Disturbance::None && self.is_of_worker();
+                let is_error = has_backtrace || (has_lasted && is_unprovoked);
+                (is_error && !has_banner()).then_some(WarningKind::Exception)
+            }
         }
+    }
+
+    /// How much its warning shows. A program may give up on purpose while other nodes are away or still starting.
+    fn weight(&self) -> Weight {
+        match (self.situation, self.disturbance) {
+            _ if self.crash.is_some_and(|crash| !crash.may_follow_disk_fault()) => Weight::Proof,
+            (Some(Situation::Stop), Disturbance::OneStop) => Weight::Proof,
+            (Some(Situation::Stop), _) | (_, Disturbance::SetUp) => Weight::Harmless,
+            (Some(Situation::Child(it)), _) if it.circumstances.follows_failure => Weight::Harmless,
+            _ => Weight::NeedsFault,
+        }
+    }
+
+    /// Whether the process had more to do than to serve one connection.
+    fn is_of_worker(&self) -> bool {
+        matches!(self.situation, Some(Situation::Child(it))
+            if it.role == ProcessRole::Worker && !it.circumstances.serves_connection)
     }
 
     /// A test command may have sent the signal.
@@ -96,7 +123,7 @@ impl AbnormalEnd<'_> {
         let status = self.status;
         let event = match (self.situation, self.crash) {
             (_, Some(crash)) => crash.summary.clone(),
-            (Some(Situation::Child(program)), _) => {
+            (Some(Situation::Child(ErrorExit { program, .. })), _) => {
                 format!("has a process `{program}` that ended ({status})")
             }
             (Some(Situation::Stop), _) => format!("ended ({status}) while it was being stopped"),
@@ -106,7 +133,7 @@ impl AbnormalEnd<'_> {
         if !event.contains(message) {
             text += &format!(" after `{}`", schism::quote::shorten(message, QUOTE_MAX));
         }
-        if self.situation == Some(Situation::Restart) {
+        if matches!(self.situation, Some(Situation::Restart)) {
             text += ", and was restarted";
         }
         (event, text)
@@ -117,6 +144,7 @@ impl AbnormalEnd<'_> {
 #[derive(Default)]
 pub(crate) struct AbnormalEnds {
     warnings: Vec<Warning>,
+    suspicions: Vec<Warning>,
     /// For each node and kind of event, an open question and its first example.
     doubts: BTreeMap<(NodeId, String), (&'static str, String)>,
     /// See [`Remarks::end_messages`].
@@ -136,26 +164,26 @@ impl AbnormalEnds {
         }
         // The function of a backtrace follows the message.
         let (event, text) = end.describe(message.split(" | ").next().unwrap_or_default());
-        if let Some(kind) = end.warning_kind() {
+        let warning = |kind| {
             let place = end.crash.map_or("", |crash| &crash.place);
             let cause = format!("{} {place}", message_pattern(&message)).trim().to_owned();
             let details = match end.crash {
                 Some(crash) => crash.lines.clone(),
                 None => last_lines_of(end.printed).lines().map(str::to_owned).collect(),
             };
-            if !self.warnings.iter().any(|it| it.kind == kind && it.cause == cause) {
-                let warning = Warning::new(kind, end.node, cause, text);
-                self.warnings.push(warning.with_details(details).at(end.at));
-            }
-            return;
+            Warning::new(kind, end.node, cause, &text).with_details(details).at(end.at)
+        };
+        if end.is_of_worker() && end.disturbance != Disturbance::Damage {
+            warning(WarningKind::Exception).add_to(&mut self.suspicions);
+        }
+        if let Some(kind) = end.warning_kind() {
+            return warning(kind).with_weight(end.weight()).add_to(&mut self.warnings);
         }
         let question = match end.disturbance {
             // A pass counts the restarts.
             Disturbance::SetUp if !is_child => return,
             Disturbance::Damage => "the link between damaged files and this exit",
-            Disturbance::None | Disturbance::SetUp | Disturbance::Faults => {
-                "the reason for this exit"
-            }
+            _ => "the reason for this exit",
         };
         let kind = format!("{question}: {}", end.crash.map_or(&event, |crash| &crash.place));
         self.doubts.entry((end.node, kind)).or_insert((question, text));
@@ -164,6 +192,7 @@ impl AbnormalEnds {
     /// Adds the ends to the record of the run. `names` returns the name of a node, and that of its role.
     pub(crate) fn record(&self, names: impl Fn(NodeId) -> [String; 2], remarks: &mut Remarks) {
         remarks.warnings.extend_from_slice(&self.warnings);
+        remarks.suspicions.extend_from_slice(&self.suspicions);
         remarks.end_messages.extend(self.messages.iter().cloned());
         for ((node, kind), (question, text)) in &self.doubts {
             let [name, role] = names(*node);

@@ -4,7 +4,7 @@ use super::abnormal_ends::{AbnormalEnd, AbnormalEnds, Disturbance, Situation};
 use super::{crash_of_status, read_end};
 use schism::behaviour::Topic;
 use schism::trace::{EventKind, Remarks};
-use schism::warning::{Warning, WarningKind};
+use schism::warning::{Warning, WarningKind, Weight};
 use schism::{Node, NodeId, Time};
 use schism_linux_kernel::Ending;
 use schism_linux_node::{Defect, OutputScanner};
@@ -69,7 +69,12 @@ impl RealDefects {
                 // Its end is judged instead of the exception that has caused it.
                 scanner.finish();
             } else {
-                self.warnings.extend(exceptions.into_iter().map(|it| it.at(now)));
+                // Only the simulated kernel sees whether a failed call has raised an exception.
+                let limit = if state.has_begun { Weight::NeedsFault } else { Weight::Harmless };
+                for exception in exceptions {
+                    let weight = exception.weight.min(limit);
+                    exception.with_weight(weight).at(now).add_to(&mut self.warnings);
+                }
             }
             if let Some(defect) = scanner.take_defect() {
                 self.first.get_or_insert((*node, defect));
@@ -110,7 +115,7 @@ impl RealDefects {
                 node,
                 at: state.now(),
                 situation: Some(Situation::Stop),
-                disturbance: Disturbance::Faults,
+                disturbance: Disturbance::of(false, &state.recorder.trace.counts.faults),
                 status: &status.to_string(),
                 printed: &log,
                 crash: None,
@@ -138,5 +143,7 @@ impl RealDefects {
         }
         let text = "crashes of child processes, which only virtual time can see";
         remarks.account.leave_out(Topic::Property, "crashes of children", text.to_owned());
+        let text = "busy loops, deadlocks, half-open connections and leaks";
+        remarks.account.leave_out(Topic::Property, "stuck threads", text.to_owned());
     }
 }

@@ -234,8 +234,8 @@ keys! { SYSTEM_KEYS, SystemKeys {
     /// Error responses that your tests [provoke on purpose](../howto/check-a-whole-system.md#evidence-from-tests), so
     /// that they count as successful: a kind of request, a status, or both, as in `["POST /crash 500", "404"]`.
     expected_errors: Option<Vec<String>> = Lines, System, Needs("tests");
-    /// The level of each kind of [warning](crashes.md#warnings): `{ all = "deny", traffic = "allow" }`. The
-    /// default is `warn`.
+    /// The level of each kind of [warning](crashes.md#warnings): `{ all = "deny", traffic = "allow" }`. By
+    /// default, one that shows a bug fails the check.
     warnings: BTreeMap<String, String> = Entries(Choice(vec!["allow", "warn", "deny"]).into()), System;
     /// Server [settings that the search varies](#settings), each with a list of values.
     settings: BTreeMap<String, Vec<String>> = Entries(Scalars.into()), System, ForJobs;

@@ -31,7 +31,7 @@ impl Topology {
             services: self.services(),
             ..given
         });
-        for warning in &mut remarks.warnings {
+        for warning in remarks.warnings.iter_mut().chain(&mut remarks.suspicions) {
             warning.node_name = self.name_of(warning.node);
         }
     }

@@ -15,19 +15,12 @@ pub(super) fn warning_levels(
         name.parse::<WarningKind>()
             .map_err(|error| invalid("warnings", format!("{error}, or `{ALL}`")))?;
     }
-    // A correct protocol may break a rule of Raft, and tests may only read, so a file must name these to deny them.
-    let of_all = |kind: WarningKind| {
-        let may_be_intended = kind.is_about_protocol() || kind == WarningKind::WeakChecks;
-        entries.get(ALL).filter(|it| *it != "deny" || !may_be_intended)
-    };
-    let level = |kind: WarningKind| match entries
-        .get(kind.word())
-        .or_else(|| of_all(kind))
-        .map(String::as_str)
-    {
+    let word = |kind: WarningKind| entries.get(kind.word()).or_else(|| entries.get(ALL));
+    let level = |kind: WarningKind| match word(kind).map(String::as_str) {
         Some("allow") => WarningLevel::Allow,
+        Some("warn") => WarningLevel::Warn,
         Some("deny") => WarningLevel::Deny,
-        _ => WarningLevel::Warn,
+        _ => WarningLevel::Auto,
     };
     Ok(WarningKind::ALL.iter().map(|kind| (*kind, level(*kind))).collect())
 }

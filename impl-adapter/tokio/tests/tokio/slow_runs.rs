@@ -2,6 +2,7 @@
 
 use crate::{forever, hunt, program, program_with};
 use schism::check::CheckVerdict;
+use schism::warning::{WarningKind, WarningLevel};
 use schism_tokio::Setup;
 use std::hint::black_box;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -42,7 +43,8 @@ fn the_limit_of_a_case_counts_cpu_time_and_can_be_set() {
 fn the_limit_for_computing_can_be_set() {
     let setup = || Setup::new().computing_limit(Duration::from_millis(100));
     let main = async |_| (0..u64::MAX).for_each(|step| _ = black_box(step));
-    let result = hunt(program_with(setup(), main), 1);
+    let accepting = program_with(setup(), main).warning(WarningKind::BusyLoop, WarningLevel::Warn);
+    let result = hunt(accepting, 1);
     assert_eq!(result.verdict, CheckVerdict::Pass);
     assert!(result.report.contains("busy-loop: n1"), "{}", result.report);
 

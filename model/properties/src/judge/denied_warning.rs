@@ -1,8 +1,9 @@
-//! Turns a denied kind of warning into a property.
+//! Turns a warning into a failure, and a denied kind into a property.
 
 use super::Property;
 use schism_core::node::Node;
-use schism_core::warning::WarningKind;
+use schism_core::warning::{Warning, WarningKind};
+use schism_history::time::Time;
 use schism_history::verdict::{DENIED_WARNING, Failure, Verdict, Violation};
 use schism_recording::observation::Observation;
 
@@ -18,6 +19,42 @@ impl DeniedWarning {
     }
 }
 
+/// The failure has the same name at each level, so that a saved one survives a change of the level.
+fn violation(warning: &Warning, headline: &str, rule: String, end: Time) -> Violation {
+    let failure = Failure { property: warning.kind.property(), clause: DENIED_WARNING.to_owned() };
+    let details = warning.details.iter().filter(|line| !warning.text.contains(*line));
+    let details: String = details.map(|line| format!("; {line}")).collect();
+    Violation {
+        failure: failure.with_detail(&warning.cause),
+        headline: format!("{} {headline}", warning.node_name),
+        explanation: format!("{warning}{details}."),
+        rule,
+        at: warning.at.unwrap_or(end),
+        nodes: vec![warning.node],
+        operations: Vec::new(),
+    }
+}
+
+/// The failure for a warning that shows a bug, in a run that has ended at `end`.
+pub fn proven_violation(warning: &Warning, has_target_file: bool, end: Time) -> Violation {
+    let kind = warning.kind;
+    let headline = match kind {
+        WarningKind::Exception => "has an error that nothing handles",
+        WarningKind::HiddenCrash => "crashes, although a restart hides that",
+        WarningKind::ForcedStop => "does not finish its shutdown",
+        WarningKind::BusyLoop => "does not stop spinning",
+        WarningKind::Deadlock => "has a deadlock",
+        WarningKind::HalfOpen => "keeps waiting on a dead connection",
+        WarningKind::Traffic => "keeps sending more messages after a fault",
+        _ => "leaks a resource at each fault",
+    };
+    let line = match has_target_file {
+        true => format!("`warnings = {{ {kind} = \"warn\" }}` to the target file"),
+        false => format!("`.warning(WarningKind::{kind:?}, WarningLevel::Warn)` to the check"),
+    };
+    violation(warning, headline, format!("this is a bug; to accept it, add {line}"), end)
+}
+
 impl<N: Node> Property<N> for DeniedWarning {
     fn name(&self) -> &str {
         &self.name
@@ -30,17 +67,9 @@ impl<N: Node> Property<N> for DeniedWarning {
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
         let mut warnings = observation.remarks.iter().flat_map(|remarks| &remarks.warnings);
         let Some(warning) = warnings.find(|it| it.kind == self.kind) else { return Verdict::Pass };
-        let failure = Failure { property: self.name.clone(), clause: DENIED_WARNING.to_owned() };
-        let details: String = warning.details.iter().map(|line| format!("; {line}")).collect();
-        Verdict::Fail(Violation {
-            failure: failure.with_detail(&warning.cause),
-            headline: format!("{} has the denied warning `{}`", warning.node_name, self.kind),
-            explanation: format!("{warning}{details}."),
-            rule: format!("this check denies the warning `{}`", self.kind),
-            at: warning.at.unwrap_or(observation.ended.time),
-            nodes: vec![warning.node],
-            operations: Vec::new(),
-        })
+        let headline = format!("has the denied warning `{}`", self.kind);
+        let rule = format!("this check denies the warning `{}`", self.kind);
+        Verdict::Fail(violation(warning, &headline, rule, observation.ended.time))
     }
 
     fn can_check_prefix(&self) -> bool {

@@ -112,8 +112,9 @@ impl Account {
                 "the time ran out before the trials for the denied leaks or traffic had ended; search longer".to_owned()
             }
             (Topic::Detection, _) if name == DENIED_CONTROL => {
-                let text = "the warning `weak-checks` is denied, and no control case has failed";
+                let text = "the checks cannot show a loss of data, since no control case has failed";
                 entry.with_note(text.to_owned(), ": ")
+                    + "; if they need not, add `warnings = { weak-checks = \"warn\" }` to the target file"
             }
             (Topic::Detection, _) if name == BASE_RUNS => {
                 "the time ran out before the first small case; search longer, or set the number of cases".to_owned()

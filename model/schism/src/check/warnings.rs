@@ -13,7 +13,7 @@ use schism_recording::warning_tally::WarningSummary;
 use std::sync::Arc;
 
 impl<N: Node> Check<N> {
-    /// Allows or denies a kind of [warning](crate::warning). The last call for a kind counts.
+    /// Sets the level of a kind of [warning](crate::warning). The last call for a kind counts.
     ///
     /// A denied kind is a property with a name such as `no deadlock`. If no run could show that kind, the pass says so.
     pub fn warning(mut self, kind: WarningKind, level: WarningLevel) -> Check<N> {
@@ -57,7 +57,7 @@ impl<N: Node> Check<N> {
 }
 
 impl CheckReport {
-    /// The warnings of its runs that are neither allowed nor denied, by kind and cause.
+    /// The warnings of its runs that are neither allowed nor failures, by kind and cause.
     pub fn warnings(&self) -> impl Iterator<Item = &WarningSummary> {
         self.tally.account().raised.summaries.values()
     }

@@ -16,6 +16,7 @@ pub(crate) mod runner;
 pub(crate) mod running;
 pub(crate) mod runs;
 pub(crate) mod simulation;
+mod suspicions;
 pub(crate) mod tested_programs;
 mod timings;
 pub(crate) mod violations;
@@ -198,6 +199,7 @@ pub struct Subject<N: Node> {
     pub events_max: Option<u64>,
     /// Each denied kind also has a property.
     pub(crate) warning_levels: WarningLevels,
+    usual_activity: suspicions::UsualActivity,
     /// The options of each run in the simulator.
     pub(crate) options: RunOptions,
     /// Set during trials, whose schedules no search knows.
@@ -246,6 +248,7 @@ impl<N: Node> Clone for Subject<N> {
             fails_quietly: self.fails_quietly,
             events_max: self.events_max,
             warning_levels: self.warning_levels,
+            usual_activity: self.usual_activity.clone(),
             options: self.options,
             running: self.running.clone(),
             invalid_setting: self.invalid_setting.clone(),
@@ -336,6 +339,7 @@ impl<N: Node> Subject<N> {
             fails_quietly: false,
             events_max: None,
             warning_levels: WarningLevels::default(),
+            usual_activity: Arc::default(),
             options: RunOptions::default(),
             running: None,
             invalid_setting: None,
@@ -665,6 +669,10 @@ impl<N: Node> Subject<N> {
         let verdict = match remarks.and_then(|remarks| remarks.violation.clone()) {
             Some(violation) => RunVerdict::Broken(violation),
             None => self.judge_by(observation, |property| ended || property.can_check_prefix()),
+        };
+        let verdict = match verdict {
+            RunVerdict::Broken(_) => verdict,
+            _ => self.proven_warnings(observation).next().map_or(verdict, RunVerdict::Broken),
         };
         match (verdict, remarks.and_then(|remarks| remarks.doubts.first())) {
             (RunVerdict::Broken(first), _) if ended => {

@@ -144,10 +144,11 @@ const IDLE_AFTER_RESTART: Row = Row {
 };
 const PROCESS: Row = Row { impossible: &[Way::Node, Way::Cluster], ..PLAIN };
 
+/// Real time repeats no run, and the first process of a container need not handle the signal.
+const KILLED: &[(Way, &str)] = &[(Way::RealTime, "forced-stop"), (Way::Container, "forced-stop")];
 const RESTARTED_PROCESS: Row =
     Row { steps: "c0 -> n1 put k1 1; crash n3; restart n3; @+4s c0 -> n1 get k1", ..PROCESS };
 const FOLLOWER_POWER_LOSS: Row = Row {
-    denies: Some(WarningKind::HalfOpen),
     survives: "power-loss down:1",
     steps: "c0 -> n1 put k1 1; @+1s power-loss n3; restart n3; @+1s c0 -> n1 get k1",
     unchecked: &[(Way::RealTime, "half-open")],
@@ -335,23 +336,19 @@ rows! {
     child_crash: "a child process crashes", [ChildCrashes],
         Row { unchecked: &[(Way::RealTime, "child process")], ..PROCESS } => Failure("SIGSEGV");
     sanitizer: "a sanitizer reports an error", [SanitizerReports], PROCESS => Failure("integer overflow");
-    thread_panic: "a background thread panics", [ThreadPanics], PROCESS => Warning("lost its index");
-    denied_panic: "a background thread panics (denied)", [ThreadPanics],
-        Row { denies: Some(WarningKind::Exception), ..PROCESS } => Failure("lost its index");
+    thread_panic: "a background thread panics", [ThreadPanics], PROCESS => Failure("lost its index");
     fatal_line: "a log line that is declared fatal", [LogsCorruption], PROCESS => Failure("in segment 7");
     redirected_fatal_line: "such a line in a redirected log", [LogsCorruptionToFile],
         Row { unchecked: &[(Way::RealTime, "fatal-log")], ..PROCESS } => Failure("in segment 7");
-    forced_stop: "a stop needs a kill", [IgnoresStop], Row { impossible: PROCESS.impossible, settle_seconds: 15, ..STOP }
-        => Warning("forced-stop");
+    forced_stop: "a shutdown never ends", [IgnoresStop],
+        Row { impossible: PROCESS.impossible, unchecked: KILLED, settle_seconds: 15, ..STOP } => Failure("forced-stop");
     hidden_crash: "a supervisor hides a crash (denied)", [CrashesOnce],
         Row { denies: Some(WarningKind::HiddenCrash), settle_seconds: 15, ..RESTARTED_PROCESS } => CRASH;
-    busy_loop: "a busy loop (denied)", [Spins],
-        Row { denies: Some(WarningKind::BusyLoop), unchecked: &[(Way::RealTime, "busy-loop")], ..RESTARTED_PROCESS }
-        => Failure("busy");
-    deadlock: "background threads deadlock (denied)", [Deadlocks],
-        Row { denies: Some(WarningKind::Deadlock), unchecked: &[(Way::RealTime, "deadlock")], ..RESTARTED_PROCESS }
-        => Failure("deadlock");
-    half_open: "a thread waits for a peer that has lost power (denied)", [WaitsForever], FOLLOWER_POWER_LOSS => Failure("half-open");
+    busy_loop: "a busy loop", [Spins],
+        Row { unchecked: &[(Way::RealTime, "busy loops")], ..RESTARTED_PROCESS } => Failure("busy-loop");
+    deadlock: "background threads deadlock", [Deadlocks],
+        Row { unchecked: &[(Way::RealTime, "deadlock")], ..RESTARTED_PROCESS } => Failure("deadlock");
+    half_open: "a thread waits for a peer that has lost power", [WaitsForever], FOLLOWER_POWER_LOSS => Failure("half-open");
     leak: "each pause leaks a descriptor (denied)", [LeaksDescriptors], REPEATED_PAUSE => Failure("descriptor");
     flood: "traffic stays high after healing (denied)", [Floods], IDLE_AFTER_RESTART => Failure("traffic");
 }

@@ -95,9 +95,9 @@ fn a_crash_fails_also_in_a_child_and_during_a_stop_unless_it_is_handled() {
 }
 
 #[test]
-fn a_restart_turns_a_crash_into_a_warning() {
+fn a_restart_hides_no_crash() {
     let store = Store { keys: "restart = 'always'", ..Store::build("") };
-    store.replay("index", TRIGGER, 0, "hidden-crash: n1 had a SIGSEGV in `update_index`");
+    store.replay("index", TRIGGER, 1, "n1 had a SIGSEGV in `update_index`");
     store.replay("child", TRIGGER, 1, "a process crashes");
 }
 
@@ -226,7 +226,7 @@ fn real_time_gives_the_same_verdicts_or_says_what_it_cannot_see() {
     store.replay("assert", &format!("{DISK_ERROR}; @+1ms c0 -> n1 put k1 7"), 0, "passed");
     store.keys = "fatal-log = '^BUG: '\nrestart = 'always'";
     store.replay("line", TRIGGER, 1, "a fatal line is logged");
-    store.replay("index", TRIGGER, 0, "hidden-crash: n1 crashed with SIGSEGV");
+    store.replay("index", TRIGGER, 1, "n1 crashed with SIGSEGV");
     store.replay("deaf", STOP, 0, "forced-stop: n1 did not stop in time");
 }
 

@@ -36,24 +36,22 @@ impl Program {
 }
 
 #[test]
-fn a_backtrace_before_an_error_exit_is_a_warning() {
+fn a_backtrace_before_an_error_exit_fails() {
     let program = Program::build();
-    let of_worker =
-        format!("exception: n1 has a process `node` that ended {PANIC} after `panic: close of");
-    let in_stop =
-        format!("exception: n1 ended {PANIC} while it was being stopped after `panic: close of");
+    let of_worker = format!("n1 has a process `node` that ended {PANIC} after `panic: close of");
+    let in_stop = format!("n1 ended {PANIC} while it was being stopped after `panic: close of");
     for (start, steps, expected) in [
         ("exec node stop-panics", STOP, &in_stop),
-        ("node stop-panics; true", STOP, &of_worker),
         ("exec node worker-panics", "", &of_worker),
         ("exec node worker-panics-in-file", "", &of_worker),
         ("node main-panics & exec sleep 9999", "", &of_worker),
     ] {
-        let report = program.replay((start, ""), steps, 0, expected);
+        let report = program.replay((start, ""), steps, 1, expected);
         assert!(report.contains("main.flush()"), "{report}");
+        let accepted = (start, "warnings = { exception = 'warn' }");
+        program.replay(accepted, steps, 0, &format!("exception: {expected}"));
     }
-    let denied = ("exec node stop-panics", "warnings = { exception = 'deny' }");
-    program.replay(denied, STOP, 1, "close of closed channel");
+    program.replay(("node stop-panics; true", ""), STOP, 0, &format!("exception: {of_worker}"));
 }
 
 #[test]
@@ -63,9 +61,8 @@ fn an_error_exit_that_may_be_intended_is_named() {
     let in_stop = "the reason for this exit: n1 ended (exit status: 1) while it was being stopped after \
                    `cannot flush the index`";
     program.replay(("exec node stop-fails", keys), STOP, 0, in_stop);
-    let of_worker = "that ended (exit status: 3) after `the queue is corrupt`";
-    program.replay(("exec node worker-fails", keys), "", 0, of_worker);
     for (start, expected) in [
+        ("exec node worker-fails", "that ended (exit status: 3) after `the queue is corrupt`"),
         ("exec node worker-is-asked", "a process `node` that ended (exit status: 1)"),
         ("exec node worker-is-silent", "a process `node` that ended (exit status: 255)"),
         ("exec node helper-fails", "a process `ls` that ended (exit status: 2)"),
@@ -106,14 +103,13 @@ fn requested_ends_and_short_commands_are_not_mentioned() {
 fn a_restart_hides_no_exit() {
     let program = Program::build();
     let (keys, pause) = ("restart = 'always'", "survives pauses; @0ms pause n1; @+1ms resume n1");
-    let warning = format!("hidden-crash: n1 ended {PANIC} after");
     program.replay(
         ("exec node main-panics", keys),
         pause,
-        0,
-        &format!("{warning} `panic: close of"),
+        1,
+        "That also happens without any fault",
     );
-    program.replay(("exec node main-fails", keys), "", 0, &format!("{warning} `two versions"));
+    program.replay(("exec node main-fails", keys), "", 1, "after `two versions");
     let doubt = format!("the reason for this exit: n1 ended {PANIC} after `two versions");
     program.replay(("exec node main-fails", keys), pause, 0, &doubt);
 }

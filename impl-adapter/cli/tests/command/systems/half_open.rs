@@ -17,23 +17,24 @@ fn target(mode: &str, tests: &[(&str, &str)]) -> Target {
 
 #[test]
 #[ignore = "needs /usr/bin/python3"]
-fn only_a_wait_that_nothing_can_end_gets_a_warning() {
-    let has_warning = |mode, fault| {
+fn only_a_wait_that_nothing_can_end_fails() {
+    let replay = |mode, fault, code, text| {
         let target = target(mode, &[("tests/finally_a", &CALL.replace("api", "db"))]);
-        let header = "nodes 2 quiet version 6 idle 60s survives power-loss pauses";
+        let header = "nodes 2 quiet version 6 survives power-loss pauses";
         target.write("steps", &format!("{header}; @1s {fault}"));
-        let report = target.expect("replay steps --target my.toml", 0, "passed");
-        report.contains("half-open: api still waits for data on a connection that db no longer has")
+        target.expect("replay steps --target my.toml", code, text)
     };
     for mode in ["read", "poll", "select"] {
-        assert!(has_warning(mode, "power-loss db"), "{mode}");
+        let text = "api still waits for data on a connection that db no longer has";
+        assert!(replay(mode, "power-loss db", 1, text).contains("waits for 630 s"), "{mode}");
     }
+    let passes = |mode, fault| !replay(mode, fault, 0, "passed").contains("half-open");
     for mode in ["timeout", "keepalive", "alarm", "idle", "reader"] {
-        assert!(!has_warning(mode, "power-loss db"), "{mode}");
+        assert!(passes(mode, "power-loss db"), "{mode}");
     }
-    assert!(!has_warning("read", "pause db"));
+    assert!(passes("read", "pause db"));
     // The thread of the server waits for the next request, and not for a reply.
-    assert!(!has_warning("read", "power-loss api"));
+    assert!(passes("read", "power-loss api"));
 }
 
 #[test]
@@ -41,7 +42,10 @@ fn only_a_wait_that_nothing_can_end_gets_a_warning() {
 fn a_search_exhausts_a_pool_without_a_read_timeout_although_its_server_replies_at_once() {
     let (driver, last) = (format!("{CALL}; true"), [CALL; 4].join(" || "));
     let tests = [("tests/parallel_driver_a", &driver[..]), ("tests/eventually_a", &last[..])];
-    let result = target("pool", &tests).check("--cases 12 --shrink-seconds 1ms", 1, "eventually_a");
+    let pool = target("pool", &tests);
+    let keys = std::fs::read_to_string(pool.0.path().join("my.toml")).expect("it exists");
+    pool.write("my.toml", &format!("warnings.half-open = 'warn'\n{keys}"));
+    let result = pool.check("--cases 12 --shrink-seconds 1ms", 1, "eventually_a");
     assert!(actions(&result).iter().any(|it| it.starts_with("wake db late")), "{result}");
     let fixed = target("pool-timeout", &tests);
     fixed.write("steps", result["counterexample"]["schedule"].as_str().expect("it has failed"));

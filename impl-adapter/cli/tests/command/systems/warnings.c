@@ -28,6 +28,10 @@ static void *sleep_for_ever(void *unused) { for (;;) pause(); }
 static void *poll_for_ever(void *unused) { for (;;) poll(NULL, 0, 0); }
 static void *spin_for_ever(void *unused) { for (;;) {} }
 static void *watch_clock(void *unused) { for (;;) time(NULL); }
+static void *delay_precisely(void *unused) {
+    for (time_t end = time(NULL) + 5; time(NULL) < end;) {}
+    return NULL;
+}
 static void *keep_lock(void *stays) {
     pthread_mutex_lock(&locks[0]);
     return stays ? sleep_for_ever(NULL) : NULL;
@@ -52,6 +56,7 @@ static void react(void) {
     if (is("logs")) close(mkstemp((char[]){"log.XXXXXX"}));
     if (is("polls")) spawn(poll_for_ever, 0);
     if (is("spins")) spawn(spin_for_ever, 0);
+    if (is("delays")) spawn(delay_precisely, 0);
     if (is("watches")) spawn(watch_clock, 0);
     if (is("abandons") || is("holds")) spawn(keep_lock, is("holds")), usleep(1000), spawn(lock_both, 0);
     if (is("deadlocks")) spawn(lock_both, 0), spawn(lock_both, 1);

@@ -6,6 +6,7 @@ use std::process::Command;
 
 const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/command/systems/warnings.c");
 const KEYS: &str = "nodes = 1\nready = 'test -e up'\ntests = 'tests'\nsurvives = 'pauses'";
+const WARN: &str = "all = 'warn'";
 const PAUSE: &str = "nodes 1 quiet linger 7s survives pauses stops; @1s pause n1; @4s resume n1";
 
 fn compile() -> Target {
@@ -39,11 +40,22 @@ fn a_search_finds_each_leak_and_its_schedule_replays_it() {
         ("memory", "memory-leak", "more mapped memory"),
         ("files", "file-leak", "more files named `transfer-*`"),
     ] {
-        configure(&target, mode, "");
+        configure(&target, mode, WARN);
         let result = target.check("--cases 12", 0, text);
         assert_eq!(listed(&result, "kind"), [kind, "weak-checks"]);
         target.expect(&format!("replay {}", listed(&result, "file")[0]), 0, text);
     }
+}
+
+#[test]
+fn a_leak_fails_only_if_it_outlasts_ten_minutes() {
+    let target = compile();
+    let pauses = "; @+3s pause n1; @+3s resume n1".repeat(20);
+    let steps = format!("nodes 1 quiet linger 60s survives pauses{pauses}");
+    configure(&target, "sockets", "");
+    target.replay(&steps, 1, "add `warnings = { descriptor-leak = \"warn\" }`");
+    configure(&target, "expires", "");
+    target.replay(&steps, 0, "descriptor-leak: n1 has more open sockets");
 }
 
 fn add_test(target: &Target, name: &str, script: &str) {
@@ -59,7 +71,7 @@ fn leak_detection_runs_the_drivers_and_waits_for_them() {
         [("serial_driver_a", 20, 2), ("parallel_driver_a", 0, 2), ("singleton_driver_a", 20, 1)]
     {
         let target = compile();
-        configure(&target, "sockets", "");
+        configure(&target, "sockets", WARN);
         add_test(&target, name, &format!("sleep {seconds}"));
         let result = target.check("--cases 12", 0, "20 after 20 repetitions");
         let file = target.0.path().join(listed(&result, "file")[0]);
@@ -71,7 +83,7 @@ fn leak_detection_runs_the_drivers_and_waits_for_them() {
 /// The node leaks only after it has received a datagram.
 fn compile_with_inbox(more_keys: &str) -> Target {
     let target = compile();
-    let node = "start = '{here}/node loaded'\nnetwork = 'namespaces'";
+    let node = "start = '{here}/node loaded'\nnetwork = 'namespaces'\nwarnings.all = 'warn'";
     target.write("my.toml", &format!("{KEYS}\n{node}\n{more_keys}"));
     target
 }
@@ -116,7 +128,7 @@ fn leak_detection_runs_the_drivers_of_a_target_that_also_has_a_client() {
 #[test]
 fn leak_detection_leaves_out_drivers_that_leave_no_idle_time() {
     let target = compile();
-    configure(&target, "sockets", "");
+    configure(&target, "sockets", WARN);
     add_test(&target, "parallel_driver_a", "sleep 40");
     add_test(&target, "parallel_driver_b", "true");
     let result = target.check("--cases 12", 0, "leaks and traffic that need data");
@@ -127,7 +139,11 @@ fn leak_detection_leaves_out_drivers_that_leave_no_idle_time() {
 fn pools_timeouts_logs_and_growth_with_time_are_no_leaks() {
     let target = compile();
     for mode in ["pool", "expires", "logs", "grows"] {
-        configure(&target, mode, "all = 'deny', traffic = 'allow'");
+        configure(
+            &target,
+            mode,
+            "all = 'allow', descriptor-leak = 'deny', memory-leak = 'deny', file-leak = 'deny'",
+        );
         let report = target.expect("check my.toml --cases 4 --seed 1 --no-save", 0, "passed");
         assert!(!report.contains("the denied warning"), "{report}");
     }
@@ -153,27 +169,42 @@ fn soak_a_denied_leak_fails_and_shrinks() {
 }
 
 #[test]
-fn stuck_threads_are_named_and_leave_the_verdict() {
+fn stuck_threads_are_named_and_fail() {
     let target = compile();
     for (mode, text) in [
-        ("deadlocks", "deadlock: n1 has 2 threads that wait for each other"),
+        ("deadlocks", "n1 has 2 threads that wait for each other"),
         ("abandons", "held when it ended"),
         ("polls", "spins for at least 1s without waiting, in poll_for_ever"),
         ("spins", "spins for at least 1s without waiting, in spin_for_ever"),
         ("watches", "spins for at least 1s without waiting, in watch_clock"),
     ] {
         configure(&target, mode, "");
-        target.replay(PAUSE, 0, text);
+        target.replay(PAUSE, 1, text);
     }
-    configure(&target, "polls", "busy-loop = 'deny'");
-    let short = PAUSE.replace("linger 7s", "linger 300ms idle 0s");
-    target.replay(&short, 0, "untested the denied warning busy-loop");
+    // This run ends before the loop has lasted for a second.
+    configure(&target, "polls", "");
+    target.replay(&PAUSE.replace("linger 7s", "linger 300ms idle 0s"), 1, "does not stop spinning");
+    configure(&target, "delays", "");
+    target.replay(&PAUSE.replace("linger 7s", "linger 2s"), 0, "busy-loop: n1");
+}
+
+#[test]
+fn a_shutdown_fails_only_if_it_never_ends() {
+    for (trap, code, text) in [
+        ("sleep 100; exit", 0, "forced-stop: n1 did not stop within 10s"),
+        ("sleep 99999", 1, "n1 does not finish its shutdown"),
+    ] {
+        let node = format!("trap '{trap}' TERM; touch up; while :; do sleep 1; done");
+        let keys = format!("{KEYS}\nstart = '{{here}}/node'");
+        let target = Target::new(&keys, &[("node", &node), ("tests/finally_a", "true")]);
+        target.replay("nodes 1 quiet version 7 survives stops; @1s stop n1", code, text);
+    }
 }
 
 #[test]
 fn a_lock_that_is_held_for_long_is_no_deadlock_and_a_forced_stop_shows_its_owner() {
     let target = compile();
-    configure(&target, "holds", "deadlock = 'deny'");
+    configure(&target, "holds", "forced-stop = 'warn'");
     let report = target.replay(&format!("{PAUSE}; @6s stop n1"), 0, "forced-stop: n1 did not stop");
     for text in ["< keep_lock", "waits in lock_both", "for a mutex that thread"] {
         assert!(report.contains(text), "{report}");
@@ -190,7 +221,7 @@ fn the_level_of_a_kind_overrides_that_of_all() {
     configure(&target, "deadlocks", "all = 'allow', deadlock = 'deny'");
     target.replay(PAUSE, 1, "no deadlock: denied warning [lock_both]");
     configure(&target, "deadlocks", "all = 'deny', deadlock = 'allow'");
-    let report = target.replay(PAUSE, 0, "untested the denied warning traffic");
+    let report = target.replay(PAUSE, 0, "the denied warning stale-vote");
     assert!(!report.contains("deadlock:"), "{report}");
     for (levels, error) in [("leak = 'deny'", "unknown warning `leak`"), ("all = 'no'", "deny")] {
         configure(&target, "deadlocks", levels);
@@ -249,7 +280,7 @@ BrokenPipeError: [Errno 32] Broken pipe
 #[test]
 fn only_the_banners_of_runtimes_are_uncaught_exceptions() {
     let node = format!("cat >&2 <<'END'\n{OUTPUT}END\ntouch up; exec sleep 99999");
-    let keys = format!("{KEYS}\nstart = '{{here}}/node'");
+    let keys = format!("{KEYS}\nstart = '{{here}}/node'\nwarnings.exception = 'warn'");
     let target = Target::new(&keys, &[("node", &node), ("tests/finally_a", "true")]);
     let result = target.check("--cases 4", 0, "KeyError: 'k1', at expire(store.py:12) (in 4 runs)");
     let causes = [

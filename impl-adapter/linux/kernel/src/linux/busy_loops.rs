@@ -133,10 +133,10 @@ impl Kernel {
         duration
     }
 
-    /// Whether a thread has been busy for longer than an ordinary request takes.
-    pub(super) fn may_be_in_busy_loop(&self) -> bool {
+    /// For how long a thread has been busy, if that is longer than an ordinary request takes.
+    pub(super) fn busy_time(&self) -> Option<Nanoseconds> {
         let times = self.threads.all.iter().map(|it| it.spin_time.max(it.activity.paused));
-        times.fold(self.busy.time, Nanoseconds::max) >= LOOP_TIME_MIN / 20
+        Some(times.fold(self.busy.time, Nanoseconds::max)).filter(|it| *it >= LOOP_TIME_MIN / 20)
     }
 
     /// Does nothing while another thread is stalled: runtimes spin on locks that are usually held for an instant.

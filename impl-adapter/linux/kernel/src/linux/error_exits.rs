@@ -58,6 +58,7 @@ impl Process {
 impl Kernel {
     /// Adds bytes to the last output of the running process.
     pub(super) fn keep_last_output(&mut self, bytes: &[u8]) {
+        self.note_printer();
         let now = self.clocks.now;
         let Ok(Process { exit_context: context, .. }) = self.processes.find(0) else { return };
         if std::mem::replace(&mut context.printed_at, now) + PAUSE < now {
@@ -120,12 +121,15 @@ impl Kernel {
         if context.printed_at + OUTPUT_AGE_MAX < now {
             output.clear();
         }
-        let found = self.role_of(id);
+        let (found, circumstances) = (self.role_of(id), self.circumstances());
+        let uptime = self.read_clock(Clock::Monotonic);
         let process = self.processes.current();
+        let has_lasted = process.started_at.is_some_and(|at| at + SECOND <= uptime);
         let (program, arguments) = (process.program_name(), Rc::clone(&process.arguments));
         let last_output = String::from_utf8_lossy(&output).into_owned();
         let role = found.unwrap_or(ProcessRole::Worker);
-        let exit = Output::ErrorExit(Box::new(ErrorExit { program, role, ending, last_output }));
+        let exit = ErrorExit { program, role, ending, last_output, has_lasted, circumstances };
+        let exit = Output::ErrorExit(Box::new(exit));
         if found.is_some() {
             self.processes.late_outputs.push(exit);
         } else if !output.is_empty() {

@@ -21,6 +21,19 @@ pub(super) struct Jobs {
 }
 
 impl Kernel {
+    /// The signal that asks the first process to end.
+    fn stop_signal(&self) -> i32 {
+        let of_container = self.boot.container.as_ref().map(|it| it.stop_signal);
+        of_container.or(self.boot.stop_signal).unwrap_or(libc::SIGTERM)
+    }
+
+    pub(super) fn drops_stop_signal(&self) -> bool {
+        self.processes.all.get(&self.processes.first).is_some_and(|first| {
+            first.signals.is_init
+                && first.signals.effect(self.stop_signal()) == super::signals::Effect::Nothing
+        })
+    }
+
     pub(super) fn spawn(&mut self, job: Job) {
         let Ok(index) = self.open_container(&job.root) else {
             return self.give_up("cannot prepare the files of its container".to_owned());
@@ -101,10 +114,8 @@ impl Kernel {
     /// Asks the first process to end, and after it each process of a server or a sidecar that has no parent.
     pub(super) fn terminate(&mut self) {
         let (first, outer) = (self.processes.first, self.outer_process());
-        let of_container = self.boot.container.as_ref().map(|it| it.stop_signal);
-        let signal = of_container.or(self.boot.stop_signal).unwrap_or(libc::SIGTERM);
         let next: Vec<(Id, i32)> = if self.processes.all.contains_key(&first) {
-            vec![(first, signal)]
+            vec![(first, self.stop_signal())]
         } else {
             let jobs = self.processes.jobs.running.iter().filter(|(_, it)| it.1 != JobKind::Tool);
             let orphans = jobs.flat_map(|(job, (_, kind))| {

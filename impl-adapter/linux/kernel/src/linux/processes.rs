@@ -209,6 +209,8 @@ pub(super) struct Processes {
     pub recent_output: RecentOutput,
     /// The outputs that wait for the end of the current step.
     pub late_outputs: Vec<Output>,
+    /// See [`Step::printer`](crate::Step::printer).
+    pub printer: crate::Circumstances,
     /// The arguments and the reports of the latest short commands that have ended with an error.
     pub failed_commands: Vec<(Rc<[Vec<u8>]>, Output)>,
 }
@@ -451,6 +453,7 @@ impl Kernel {
         let keeps_stack = !flags.has(CloneFlags::MEMORY) || flags.has(CloneFlags::VFORK);
         thread.signals = parent.signals.for_child(keeps_stack);
         thread.is_spared = parent.is_spared;
+        thread.dealings = parent.dealings.for_child(self.clocks.now);
         thread.scheduling = parent.scheduling.for_child();
         thread.finish_call(0);
         if !stack.is_null() {

@@ -71,7 +71,9 @@ impl Kernel {
             return survey;
         }
         survey.listens = self.all_sockets().any(|(_, socket)| socket.is_listening());
-        survey.is_busy = self.may_be_in_busy_loop();
+        survey.busy_for = self.busy_time();
+        survey.standing_threads = self.count_standing_threads();
+        survey.drops_stop_signal = self.drops_stop_signal();
         let connections = self.all_sockets().filter_map(|(_, socket)| socket.connection());
         survey
             .connections

@@ -3,6 +3,7 @@
 
 use super::arguments::Call;
 use super::busy_loops::Activity;
+use super::circumstances::Dealings;
 use super::clock::after_jump;
 use super::descriptors::{Descriptor, ObjectId};
 use super::files::RunningSync;
@@ -88,6 +89,7 @@ pub(super) struct Thread {
     /// The file whose status its last call has asked for, if a real machine may have it in another state.
     pub doubtful_path: Option<Vec<u8>>,
     pub activity: Activity,
+    pub dealings: Dealings,
     /// The sync for which the current call waits.
     pub sync: Option<RunningSync>,
     /// Whether the thread belongs to the test, like its client, and not to the service.
@@ -126,6 +128,7 @@ impl Thread {
             timed_loop: TimedLoop::default(),
             doubtful_path: None,
             activity: Activity::default(),
+            dealings: Dealings::default(),
             sync: None,
             is_spared: false,
             is_stopped: false,
@@ -335,6 +338,7 @@ impl Kernel {
         }
         let pause = self.pause_for_pace();
         self.count_activity(&call, result, pause.unwrap_or(0));
+        self.note_dealings(&call, result);
         let sleeps = self.stalls_after(&call, result) || pause.is_some();
         self.count_call() && !sleeps && self.keeps_turn_after(call.number)
     }

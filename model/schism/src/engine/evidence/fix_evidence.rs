@@ -211,7 +211,11 @@ pub(crate) fn missing_check(
     if Clause::of_failure(failure).is_some_and(|it| subject.skipped_clauses().contains(it)) {
         return Some(format!("it failed `{failure}`, and that clause is turned off"));
     }
-    if !is_checked_by_runner(subject, failure, schedule) {
+    if let Some(kind) = subject.proven_kind(failure) {
+        if !trace.remarks.has_checked(kind) {
+            return Some(format!("it failed `{property}`, which this run could not show"));
+        }
+    } else if !is_checked_by_runner(subject, failure, schedule) {
         let name = fields(&saved.text, FOUND_BY).next().unwrap_or_else(|| property_name(failure));
         let covers = |other: &str| other == name || STRONGER.contains(&(name, other));
         let mut judges = subject.properties.iter().filter(|it| covers(it.name())).peekable();

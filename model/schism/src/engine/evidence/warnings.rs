@@ -17,7 +17,8 @@ pub(crate) fn count_warnings(
     let mut counted = BTreeSet::new();
     for warning in &remarks.warnings {
         let (kind, cause) = (warning.kind, &warning.cause);
-        if levels.of(kind) == WarningLevel::Warn && counted.insert((kind, cause)) {
+        let is_listed = levels.of(kind) != WarningLevel::Allow && !levels.fails_at(warning);
+        if is_listed && counted.insert((kind, cause)) {
             account.raised.add(WarningSummary::new(warning.clone(), schedule()));
             let entry = Entry { note: Some(format!("{kind}: {warning}")), ..Entry::once(true) };
             account.add(Topic::Warning, format!("{kind} {cause}").trim_end(), &entry);

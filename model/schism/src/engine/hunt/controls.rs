@@ -12,7 +12,7 @@ use crate::engine::trials::cases::{
 use schism_core::campaign::is_cancelled;
 use schism_core::fault::{Fault, TestKind};
 use schism_core::schedule::{Action, Schedule, Step, When};
-use schism_core::warning::{Warning, WarningKind, WarningLevel};
+use schism_core::warning::{Warning, WarningKind, WarningLevel, WarningLevels};
 use schism_history::history::Outcome;
 use schism_history::id::NodeId;
 use schism_history::seed::Seed;
@@ -28,8 +28,9 @@ use schism_search::counterexample::Tally;
 use schism_search::generate::whole_system::{SystemParts, let_tests_end};
 use std::time::Duration;
 
-/// A search has one control case for this number of its cases, until one is noticed.
-const CASES_PER_CONTROL: u64 = 10;
+/// A shorter search has control cases only if its tests had no effect.
+const CASES_MIN: u64 = 10;
+/// Control cases end at the first that is noticed.
 const CONTROLS_MAX: u64 = 8;
 /// A control case has at most this number of requests of clients, and this number of runs of each driver.
 const REQUESTS_MAX: usize = 16;
@@ -43,13 +44,12 @@ const UNSEEN_EFFECT: &str = "no check looks at the effect of earlier requests";
 pub(crate) fn run_controls(engine: &Engine, seed: Seed, tally: &mut Tally) {
     let subject = &engine.subject;
     let level = subject.warning_levels.of(WarningKind::WeakChecks);
-    let is_denied = level == WarningLevel::Deny;
-    let count =
-        if is_denied { CONTROLS_MAX } else { CONTROLS_MAX.min(tally.cases / CASES_PER_CONTROL) };
-    if count == 0 || tally.cases == 0 || tally.stopped || !fits_cases(subject) {
+    let is_suspected = level == WarningLevel::Auto && tally.account().has_effect() == Some(false);
+    let is_due = level == WarningLevel::Deny || is_suspected || tally.cases >= CASES_MIN;
+    if !is_due || tally.cases == 0 || tally.stopped || !fits_cases(subject) {
         return;
     }
-    let account = tally.account_mut();
+    let (cases, account) = (tally.cases, tally.account_mut());
     let Some(watcher) = engine.runner().watcher() else {
         if subject.runner_choice().is_some_and(|it| it.simulated.watcher().is_some()) {
             let text = "whether the checks can fail, since control cases need virtual time";
@@ -60,8 +60,10 @@ pub(crate) fn run_controls(engine: &Engine, seed: Seed, tally: &mut Tally) {
     let parts = watcher.traits().parts;
     // A system without clients and tests gets no requests, and its pass says so.
     if !(parts.lacks_client && parts.tests.is_empty()) {
-        // A denied warning decides the verdict, so its cases get more time.
-        let _scope = (!is_denied).then(|| cancel_at_deadline(engine));
+        // Cases that can decide the verdict get more time, and more attempts.
+        let is_decisive = matches!(level, WarningLevel::Deny | WarningLevel::Auto);
+        let _scope = (!is_decisive).then(|| cancel_at_deadline(engine));
+        let count = if is_decisive { CONTROLS_MAX } else { CONTROLS_MAX.min(cases / CASES_MIN) };
         run_until_noticed(engine, (&parts, seed), count, account);
     }
     conclude(level, account);
@@ -75,6 +77,8 @@ fn run_until_noticed(
 ) {
     let mut subject = engine.subject.clone();
     subject.options.forgets_data = true;
+    // A service may do anything after it has lost its files.
+    subject.warning_levels = WarningLevels::all(WarningLevel::Warn);
     subject.print_phase(&engine.settings, "control", "the services forget their data");
     for number in 0..count {
         let schedule = control_schedule(engine, parts, seed, number);
@@ -189,17 +193,18 @@ fn judge_control(
     }
 }
 
-/// Raises the warning, or requires a control case that was noticed if the warning is denied.
+/// Prevents the pass of checks that cannot fail, or else raises the warning.
 fn conclude(level: WarningLevel, account: &mut Account) {
     let kind = WarningKind::WeakChecks;
     let (result, reason) = match account.control() {
         Some(control) => (control.result, control.reason.to_owned()),
         None => (ControlResult::Undecided, "no client or test sends requests".to_owned()),
     };
-    if level == WarningLevel::Deny {
+    let is_weak = result == ControlResult::Unnoticed;
+    if level == WarningLevel::Deny || (level == WarningLevel::Auto && is_weak) {
         account.raised.checked.insert(kind);
         account.count_detection(DENIED_CONTROL, result == ControlResult::Noticed, &reason);
-    } else if level == WarningLevel::Warn && result == ControlResult::Unnoticed {
+    } else if level == WarningLevel::Warn && is_weak {
         let mut warning = Warning::new(
             kind,
             NodeId(1),

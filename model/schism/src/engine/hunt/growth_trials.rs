@@ -13,7 +13,7 @@ use crate::engine::trials::timeouts::measured_timeouts;
 use schism_core::campaign::is_cancelled;
 use schism_core::schedule::{Schedule, Step};
 use schism_core::warning::{WarningKind, WarningLevel};
-use schism_properties::growth::{LEAK_REPETITIONS, TRAFFIC_IDLE};
+use schism_properties::growth::{LEAK_REPETITIONS, POOL_REPETITIONS, TRAFFIC_IDLE};
 use schism_recording::account::DENIED_GROWTH;
 use schism_recording::behaviour::{Account, Entry, Topic};
 use schism_recording::idle_periods::REPETITIONS_MIN;
@@ -27,8 +27,9 @@ use std::time::Duration;
 const SCREENING: Repetitions = Repetitions { count: REPETITIONS_MIN, wait: TRAFFIC_IDLE };
 /// Most heaps and caches stop growing within these repetitions.
 const SECOND_SCREENING: Repetitions = Repetitions { count: LEAK_REPETITIONS, ..SCREENING };
-/// Pools fill up within these repetitions, and keep-alive timeouts of five minutes expire.
-const LEAK_TRIAL: Repetitions = Repetitions { count: 20, wait: Duration::from_secs(330) };
+/// Keep-alive timeouts of five minutes expire within this wait.
+const LEAK_TRIAL: Repetitions =
+    Repetitions { count: POOL_REPETITIONS, wait: Duration::from_secs(330) };
 const TRAFFIC_TRIAL: Repetitions = Repetitions { wait: Duration::from_secs(75), ..SCREENING };
 
 /// A search tries one outage for this number of cases of a target file, or of other nodes, whose cases are shorter.
@@ -37,6 +38,8 @@ const PROGRAM_CASES_PER_TRIAL: u64 = 48;
 const CASES_PER_TRIAL: u64 = 800;
 
 const OUT_OF_TIME: &str = "the trials for leaks and traffic that did not finish in time";
+
+type Trial = (Schedule<AnyOp>, Trace<AnyNode>, RunVerdict);
 
 /// The results of all trials.
 #[derive(Default)]
@@ -96,7 +99,7 @@ pub(super) fn count_growth_trials(engine: &Engine, cases: u64) -> usize {
         0
     } else if has(WarningLevel::Deny) {
         usize::MAX
-    } else if has(WarningLevel::Warn)
+    } else if (has(WarningLevel::Warn) || has(WarningLevel::Auto))
         && (faults >= REPETITIONS_MIN
             || subject.usual_sizes.faults.as_ref() == Some(&subject.shape.faults))
     {
@@ -180,33 +183,42 @@ fn has_compared_resources(trace: &Trace<AnyNode>) -> bool {
     remarks.checked_warnings.iter().chain(&remarks.suspected_warnings).any(|kind| kind.is_leak())
 }
 
-/// Returns the last run. The kinds that `earlier` trials have found are not confirmed again.
+/// Returns the last run. The kinds that cannot fail are not confirmed again if `earlier` trials have found them.
 fn run_until_conclusive(
     engine: &Engine,
     outage: &RepeatedOutage,
     workload: Workload<'_>,
     earlier: &Account,
-) -> (Schedule<AnyOp>, Trace<AnyNode>, RunVerdict) {
-    let is_wanted = |kind: &&WarningKind| {
-        engine.subject.warning_levels.of(**kind) != WarningLevel::Allow
-            && earlier.raised.summaries.keys().all(|(found, _)| found != *kind)
+) -> Trial {
+    let is_wanted = |kind: &&WarningKind| match engine.subject.warning_levels.of(**kind) {
+        WarningLevel::Allow => false,
+        WarningLevel::Warn => earlier.raised.summaries.keys().all(|(found, _)| found != *kind),
+        _ => true,
     };
-    let mut repetitions = SCREENING;
-    loop {
+    let run = |repetitions| {
         let schedule = trial_schedule(engine, outage, workload, repetitions);
         let (trace, verdict) = engine.subject.run_and_judge(&schedule);
-        // Leaks are the last kinds, and their trial confirms traffic too.
-        let suspected = trace.remarks.suspected_warnings.iter().rfind(is_wanted);
-        let suspects_leak =
-            suspected.filter(|_| verdict == RunVerdict::Held).map(|it| it.is_leak());
-        let is_screening = repetitions.wait == SCREENING.wait;
-        repetitions = match suspects_leak.filter(|_| is_screening) {
-            None => return (schedule, trace, verdict),
-            Some(false) => TRAFFIC_TRIAL,
-            Some(true) if repetitions == SCREENING => SECOND_SCREENING,
-            Some(true) => LEAK_TRIAL,
-        };
+        (schedule, trace, verdict)
+    };
+    let suspects = |(_, trace, verdict): &Trial, is_leak: bool| {
+        let mut kinds = trace.remarks.suspected_warnings.iter().filter(is_wanted);
+        *verdict == RunVerdict::Held && kinds.any(|kind| kind.is_leak() == is_leak)
+    };
+    let mut last = run(SCREENING);
+    let may_leak = suspects(&last, true);
+    // Traffic comes first, since it makes each further repetition more costly.
+    if suspects(&last, false) {
+        last = run(TRAFFIC_TRIAL);
     }
+    if may_leak && last.2 == RunVerdict::Held {
+        let screened = run(SECOND_SCREENING);
+        if suspects(&screened, true) {
+            return run(LEAK_TRIAL);
+        } else if last.1.remarks.warnings.is_empty() || screened.2 != RunVerdict::Held {
+            return screened;
+        }
+    }
+    last
 }
 
 fn trial_schedule(

@@ -65,14 +65,15 @@ impl<N: Node> Subject<N> {
         recording: Recording,
         mode: RunMode<'_>,
     ) -> Trace<N> {
-        let mut trace = self.execute(schedule, recording, mode);
+        let trace = self.execute(schedule, recording, mode);
+        let mut trace = self.settle_suspicions(schedule, (recording, mode), trace);
         if self.programs.is_some() {
             trace.remarks.fault_hits = fault_hits(schedule, &trace.steps);
         }
         trace
     }
 
-    fn execute(
+    pub(super) fn execute(
         &self,
         schedule: &Schedule<Op<N>>,
         recording: Recording,
@@ -207,7 +208,8 @@ impl<N: Node> Subject<N> {
             Some(undecided.map_or_else(|| property.verdict(observation), Verdict::Unknown))
         };
         let mut verdicts: Vec<Option<Verdict>> = self.properties.iter().map(judge).collect();
-        if let Some(violation) = observation.remarks.and_then(|remarks| remarks.violation.clone())
+        let seen = observation.remarks.and_then(|remarks| remarks.violation.clone());
+        if let Some(violation) = seen.or_else(|| self.proven_warnings(observation).next())
             && !matches!(observation.end, End::Unreliable { .. })
         {
             // A failure that belongs to no property counts for the first one, like a panic.

@@ -2,7 +2,9 @@
 
 use super::{RunVerdict, Subject};
 use schism_core::node::Node;
+use schism_core::warning::{WarningKind, WarningLevel};
 use schism_history::verdict::{BACKUP_LACKS_WRITE, Failure, Verdict, Violation};
+use schism_properties::judge::denied_warning::proven_violation;
 use schism_properties::judge::replication::first_refusal;
 use schism_properties::judge::{KeepsWrites, Property};
 use schism_recording::observation::Observation;
@@ -121,6 +123,7 @@ impl<N: Node> Subject<N> {
             }
         }
         observation.missing.set(missing);
+        violations.extend(self.proven_warnings(observation));
         let detailed = violations.into_iter().flat_map(|it| with_details(it, observation));
         violations = detailed.map(|it| self.with_scope(it, observation)).collect();
         if has_programs(observation) {
@@ -133,6 +136,26 @@ impl<N: Node> Subject<N> {
         }
         violations.sort_by_key(|found| self.is_passed_over(&found.failure));
         violations
+    }
+
+    /// The failures for the warnings that show a bug. They come after those of all properties, which show its harm.
+    pub(super) fn proven_warnings(
+        &self,
+        observation: &Observation<'_, N>,
+    ) -> impl Iterator<Item = Violation> {
+        let (levels, end) = (self.warning_levels, observation.ended.time);
+        let warnings = observation.remarks.into_iter().flat_map(|remarks| &remarks.warnings);
+        let proofs = warnings
+            .filter(move |it| levels.of(it.kind) == WarningLevel::Auto && levels.fails_at(it));
+        let has_target_file = has_programs(observation) && self.active_runner().watcher().is_some();
+        proofs.map(move |it| proven_violation(it, has_target_file, end))
+    }
+
+    /// The kind of warning that a failure is about, if this check fails at its proof without having a property for it.
+    pub(crate) fn proven_kind(&self, failure: &Failure) -> Option<WarningKind> {
+        let mut kinds = WarningKind::ALL.iter().copied().filter(|it| !it.is_about_protocol());
+        let kind = kinds.find(|kind| kind.property() == failure.property)?;
+        (self.warning_levels.of(kind) == WarningLevel::Auto).then_some(kind)
     }
 
     /// Whether a mark has the name of this failure.

@@ -47,15 +47,21 @@ fn service(hosts: &[&str], store: &str, check: &str) -> Target {
 #[ignore = "needs python3"]
 fn every_output_says_whether_the_checks_noticed_a_control_case() {
     let options = "--cases 10 --html page.html --junit junit.xml";
-    for (check, result, text) in [
-        (LISTED, "noticed", "the checks noticed when the services forgot their data"),
+    for (check, levels, result, text) in [
+        (LISTED, "", "noticed", "the checks noticed when the services forgot their data"),
         (
             "true",
+            "weak-checks = 'warn'",
             "unnoticed",
             "weak-checks: this pass cannot show a loss of data; probably no check",
         ),
     ] {
         let target = service(&["api"], ON_DISK, check);
+        target.write(
+            "base.toml",
+            &std::fs::read_to_string(target.0.path().join("my.toml")).expect("it exists"),
+        );
+        target.write("my.toml", &format!("extends = 'base.toml'\nwarnings = {{ {levels} }}"));
         let json = target.check(options, 0, text);
         assert_eq!(
             (&json["control"]["result"], &json["control"]["cases"]),
@@ -67,6 +73,17 @@ fn every_output_says_whether_the_checks_noticed_a_control_case() {
         assert!(page.split("</header>").any(|it| it.contains("<h1>") && it.contains(text)));
         assert!(read("junit.xml").contains("  control   the checks "));
     }
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn checks_that_cannot_fail_give_no_pass() {
+    let line = "add `warnings = { weak-checks = \"warn\" }`";
+    let json = service(&["api"], ON_DISK, "true").check("--cases 10", 3, line);
+    assert_eq!(json["control"]["cases"], 8);
+    // Even a short search sees that no request had an effect.
+    let health = ". ${0%/*}/../lib.sh; call api 'GET /health' | grep -q 200";
+    service(&["api"], IN_MEMORY, health).check("--cases 2", 3, "no request had an effect");
 }
 
 #[test]

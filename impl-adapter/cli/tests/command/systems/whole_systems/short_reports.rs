@@ -80,7 +80,10 @@ fn a_failure_with_a_sequence_diagram_fits() {
 #[test]
 fn a_warning_stays_in_the_summary_and_names_its_service() {
     let keys = "survives = 'stops'\ntests = 'tests'\nroles.api.start = '{here}/node'";
-    let scripts = [("node", "trap '' TERM; exec sleep 9999"), ("tests/finally_a", "")];
+    let scripts = [
+        ("node", "trap 'sleep 14; exit' TERM; while :; do sleep 1; done"),
+        ("tests/finally_a", ""),
+    ];
     let target = Target::new(keys, &scripts);
     target.write("steps", "nodes 1 quiet survives stops; @0ms stop api");
     let replay = "replay steps --target my.toml --time virtual";

@@ -93,7 +93,7 @@ impl SystemHarness {
     ) {
         let situation = Some(match exit.role {
             ProcessRole::Main => Situation::Stop,
-            ProcessRole::Worker | ProcessRole::Helper => Situation::Child(&exit.program),
+            ProcessRole::Worker | ProcessRole::Helper => Situation::Child(exit),
         });
         let status = &describe_ending(exit.ending).unwrap_or_default();
         let printed = &printable(&exit.last_output);
