@@ -86,6 +86,34 @@ fn a_check_without_cases_is_an_error() {
 }
 
 #[test]
+fn a_test_without_regressions_passes_if_the_environment_asks_for_no_cases() {
+    let test = std::thread::current().name().expect("a test has a name").to_owned();
+    if check::env_var("PROPTEST_CASES").as_deref() == Some("0") {
+        return schism::check(store(no_quirk)).nodes(1).run();
+    }
+    let mut child = std::process::Command::new(std::env::current_exe().expect("it is running"));
+    child.args(["--exact", &test, "--nocapture"]).env("PROPTEST_CASES", "0");
+    let output = child.output().expect("it starts");
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        output.status.success() && text.contains("skipped, since PROPTEST_CASES is 0"),
+        "{output:?}"
+    );
+}
+
+#[test]
+fn try_run_names_a_check_after_its_test_and_replays_what_was_saved_without_a_name() {
+    let folder = TempFolder::new("unnamed");
+    let text = "nodes 1 quiet survives crashes; @0ms c0 -> n1 put k1 1; @acked 1 crash n1";
+    std::fs::write(folder.0.join("old.schedule"), text).expect("it can be written");
+    let mut check = schism::check(store(no_quirk)).nodes(1).linearizable().cases(0);
+    check.settings().save = Some(folder.0.clone());
+    let checked = check.try_run(&mut |_| {}).expect("it can be checked");
+    assert_eq!(Some(checked.name.as_str()), std::thread::current().name());
+    assert_eq!(checked.verdict, check::CheckVerdict::Fail, "{}", checked.report);
+}
+
+#[test]
 fn a_failure_that_cannot_be_saved_is_still_reported() {
     // No folder can be created below a file, not even by root.
     let folder = TempFolder::new("unwritable");

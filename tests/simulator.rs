@@ -17,3 +17,4 @@ mod manual_steps;
 mod quiesce;
 mod regions;
 mod timeline;
+mod truncations;

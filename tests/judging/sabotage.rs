@@ -3,12 +3,13 @@
 //! on.
 
 use crate::nodes::{Payload, Quirk, Store, no_quirk, store};
-use schism::check::{Check, RunVerdict, Thoroughness};
+use schism::check::{Check, CheckVerdict, RunVerdict, Thoroughness};
 use schism::judge::Property;
 use schism::observation::Observation;
 use schism::sabotage::Sabotage;
 use schism::sabotage::SabotageResult;
 use schism::verdict::Verdict;
+use schism::warning::{WarningKind, WarningLevel};
 use schism::{Event, Io, Nemesis, Node, check};
 use schism_raft::{Config, raft_rs};
 
@@ -59,6 +60,23 @@ fn disk_sabotage_does_not_apply_to_systems_without_files() {
     ];
     assert_eq!(said, expected);
     assert!(all.iter().skip(4).all(|one| !one.is_not_applicable()), "{all:?}");
+}
+
+#[test]
+fn a_check_is_inconclusive_if_its_only_node_can_lose_its_files_unnoticed() {
+    let writes: Quirk = |_, io| io.disk().put("cell", b"data");
+    for (level, verdict) in
+        [(WarningLevel::Deny, CheckVerdict::Unknown), (WarningLevel::Allow, CheckVerdict::Pass)]
+    {
+        let check = crate::isolated_check(store(writes), "weak", 500).cases(500).nodes(1);
+        let mut check =
+            check.survives(Nemesis::new().crashes()).warning(WarningKind::WeakChecks, level);
+        check.settings().sabotage = Thoroughness::Short;
+        let checked = check.try_run(&mut |_| {}).expect("it can be checked");
+        assert_eq!(checked.verdict, verdict, "{}", checked.report);
+        let has_advice = checked.report.contains("`.warning(WarningKind::WeakChecks,");
+        assert_eq!(has_advice, verdict == CheckVerdict::Unknown, "{}", checked.report);
+    }
 }
 
 /// Lets each request start a chain of messages, in which each node responds to the previous one.

@@ -67,7 +67,9 @@ fn traffic_that_subsides_after_minutes_is_a_warning_with_a_schedule() {
 
 #[test]
 fn denied_traffic_fails_unless_it_subsides() {
-    let denying = |time| heartbeats(time).warning(WarningKind::Traffic, WarningLevel::Deny);
+    let denying = |time| {
+        heartbeats(time).named("heartbeats").warning(WarningKind::Traffic, WarningLevel::Deny)
+    };
     let result = search(denying(FOR_EVER), 10);
     assert_eq!(result.property.as_deref(), Some("no traffic"), "{}", result.report);
     assert_eq!(result.counterexample.map(|small| small.faults), Some(1));

@@ -13,8 +13,8 @@ fn recurse(depth: u64) -> u64 {
     if black_box(true) { black_box([recurse(depth + 1); 64])[0] } else { depth }
 }
 
-/// Runs this test again in a process that searches, and returns the schedule in the file that its error names.
-fn saved_schedule(quirk: Quirk) -> String {
+/// Runs this test again in a process that searches, and returns its error.
+fn error_of_search(quirk: Quirk) -> String {
     let test = std::thread::current().name().expect("a test has a name").to_owned();
     if std::env::var_os(IS_CHILD).is_some() {
         let check = isolated_check(store(quirk), &test.replace(':', "-"), 200);
@@ -27,6 +27,12 @@ fn saved_schedule(quirk: Quirk) -> String {
     let output = child.env(IS_CHILD, "1").env("RUST_BACKTRACE", "0").output().expect("it starts");
     let error = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success() && error.contains("has aborted, as Rust does"), "{error}");
+    error.into_owned()
+}
+
+/// The schedule in the file that the error of a search names.
+fn saved_schedule(quirk: Quirk) -> String {
+    let error = error_of_search(quirk);
     let file = error.lines().find_map(|line| line.strip_prefix("  file")).expect("it names a file");
     std::fs::read_to_string(file.trim().trim_matches('\'')).expect("the file exists")
 }
@@ -55,4 +61,21 @@ fn a_failed_allocation_leaves_its_schedule() {
 fn an_abort_in_the_run_without_steps_leaves_its_schedule() {
     let schedule = saved_schedule(|_, _| _ = recurse(0));
     assert!(schedule.contains("nodes 1") && !schedule.contains('@'), "{schedule}");
+}
+
+/// Like a build with `panic = "abort"`, this ends the process before Schism can catch the panic.
+#[test]
+fn a_panic_that_ends_in_an_abort_keeps_its_message() {
+    struct Abort;
+    impl Drop for Abort {
+        fn drop(&mut self) {
+            std::process::abort();
+        }
+    }
+    let error = error_of_search(|_, _| {
+        let _abort = Abort;
+        panic!("the journal is out of order");
+    });
+    assert!(error.contains("a node panicked at tests/search/aborts.rs"), "{error}");
+    assert!(error.contains("the journal is out of order"), "{error}");
 }

@@ -3,7 +3,7 @@
 use schism::check::RunVerdict;
 use schism::trace::Recording;
 use schism::{Event, Io, Node, Seed, check, spec::kv};
-use schism_files_core::{Disk, Image, Kept, Operation, ROOT, Unsynced};
+use schism_files_core::{Disk, Image, Keeping, Operation, ROOT};
 use std::path::Path;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -54,13 +54,19 @@ fn take_file(io: &mut Io<Script>, name: &str) -> Option<String> {
 
 /// The files of a node after the commands and a fault. `ending` is the end of the schedule, from the time of that step on.
 fn node_files(commands: &str, ending: &str) -> Files {
+    files_on_version("", commands, ending)
+}
+
+/// The same with further words in the header.
+fn files_on_version(version: &str, commands: &str, ending: &str) -> Files {
     let commands = commands.to_owned();
     let check = check(move |io: &mut Io<Script>| match io.incarnation() {
         0 => Script(commands.clone(), Files::default()),
         _ => Script(String::new(), NAMES.map(|name| take_file(io, name))),
     });
-    let text =
-        format!("nodes 1 quiet survives crashes power-loss; @0ms c0 -> n1 put k1 1; @{ending}");
+    let text = format!(
+        "nodes 1 quiet {version} survives crashes power-loss; @0ms c0 -> n1 put k1 1; @{ending}"
+    );
     let schedule = check.subject.parse(&text).expect("it is valid");
     let (trace, verdict) = check.subject.run_and_judge_recorded(&schedule, Recording::ALL);
     assert_eq!(verdict, RunVerdict::Held);
@@ -92,8 +98,11 @@ fn a_change_of_a_name_is_durable_after_the_right_sync() {
         ("append a 1; append c 2; sync a; sync c; rename a b; truncate c 0; sync c", ",1,", "1,,"),
         ("append a 123; truncate a 2; sync", "12,,", ",,"),
         ("append a 12; sync a; append a 34; truncate a 3; sync", "123,,", "12,,"),
-        ("append a 123; sync a; truncate a 1; sync", "1,,", "1,,"),
-        ("append a 1; sync a; truncate a 2; sync", r"1\x00,,", r"1\x00,,"),
+        ("append a 123; sync a; truncate a 1; sync", "1,,", "123,,"),
+        ("append a 123; sync a; truncate a 1; rename a b; sync", ",1,", ",123,"),
+        ("append a 123; sync a; truncate a 1; rename a b; sync b", ",1,", ",1,"),
+        ("append a 123; sync a; truncate a 1; rename a b; append a 4; sync a", "4,1,", "4,123,"),
+        ("append a 1; sync a; truncate a 2; sync", r"1\x00,,", "1,,"),
         ("append b 1; sync b; append a 2; truncate a 0; rename a b; sync", ",,", ",,"),
         ("append b 1; sync b; append a ; rename a b", ",,", ",1,"),
         ("append a 1; sync a; rename a b; append c 2; sync c", ",1,2", ",1,2"),
@@ -118,8 +127,37 @@ fn a_power_loss_can_keep_a_truncation_and_lose_the_new_data() {
 }
 
 #[test]
+fn a_power_loss_can_tear_a_cut_inside_a_page() {
+    let page = "-".repeat(4_095);
+    for (commands, expected) in [
+        ("append a 1234; sync a; truncate a 1; append a 5", r"15\x00\x00,,".to_owned()),
+        ("append a 1234; sync a; truncate a 1; sync a; append a 5", "15,,".to_owned()),
+        ("append a 1234; sync a; truncate a 0; append a 5", "5,,".to_owned()),
+        (
+            &format!("append a {page}123; sync a; truncate a 4095; append a 4567"),
+            format!("{page}423,,"),
+        ),
+        (
+            &format!("append a {page}123; sync a; truncate a 4096; append a 4"),
+            format!("{page}14,,"),
+        ),
+    ] {
+        assert_eq!(files_after(commands, "power-loss n1 keeping torn truncations"), expected);
+    }
+}
+
+#[test]
+fn a_cut_without_new_data_is_torn_only_with_zeros() {
+    let found = ["", "and zeros"].map(|zeros| {
+        let fault = format!("power-loss n1 keeping torn truncations {zeros}");
+        files_after("append a 123; sync a; truncate a 1", &fault)
+    });
+    assert_eq!(found, ["1,,", r"1\x00\x00,,"]);
+}
+
+#[test]
 fn a_power_loss_does_not_split_the_zeros_of_a_truncation() {
-    let commands = "append a 1; truncate a 3; append a 2; sync";
+    let commands = "append a 1; truncate a 3; append a 2";
     assert_eq!(files_after(commands, "power-loss n1 keeping 50%"), r"1\x00\x00,,");
 }
 
@@ -139,6 +177,14 @@ fn a_failure_that_0_1_6_saved_keeps_the_rules_of_that_release() {
             .map(|format| files_after(commands, &format!("power-loss n1\n# format {format}")));
         assert_eq!(found, [then, now], "{commands}");
     }
+}
+
+#[test]
+fn before_version_7_a_sync_of_the_directory_saves_truncations() {
+    let commands = "append a 123; sync a; truncate a 1; sync";
+    let found = ["version 6", "version 7"]
+        .map(|version| files_on_version(version, commands, "acked 1 power-loss n1")[0].clone());
+    assert_eq!(found, ["1", "123"].map(|text| Some(text.to_owned())));
 }
 
 /// Makes the system calls for a command on the disk of programs. Each open creates a missing file.
@@ -208,26 +254,19 @@ fn nodes_and_programs_have_the_same_files_after_the_same_operations() {
             let found = node_files(&script, &format!("acked 1 {fault}"));
             assert_eq!(found, files_of(&disk.after_crash()), "{script}; {fault}");
         }
-        let with_changes = |count| {
-            files_of(&disk.after_power_loss(&mut |changes| match changes {
-                Unsynced::Names { .. } => Kept::Nothing,
-                Unsynced::File { .. } => Kept::First(count),
-            }))
-        };
-        let (found, durable) = (node_files(&script, "acked 1 power-loss n1"), with_changes(0));
-        for index in (0..NAMES.len()).filter(|index| found[*index] != durable[*index]) {
-            // As in ext4, a sync of names also saves a node's truncations. For programs, that is only one of the
-            // possible outcomes. It saves no bytes.
-            let is_possible =
-                (1..=commands.len()).any(|count| with_changes(count)[index] == found[index]);
-            let [found, durable] =
-                [&found, &durable].map(|files| files[index].as_deref().unwrap_or_default());
-            let is_truncated = durable.starts_with(found.trim_end_matches(r"\x00"));
-            assert!(
-                is_possible && is_truncated,
-                "{script}: {} has {found}, not {durable}",
-                NAMES[index]
-            );
+        for (fault, keeping) in [
+            ("power-loss n1", Keeping::Percent(0)),
+            (
+                "power-loss n1 keeping torn truncations",
+                Keeping::TornTruncations { leaves_zeros: false },
+            ),
+            (
+                "power-loss n1 keeping torn truncations and zeros",
+                Keeping::TornTruncations { leaves_zeros: true },
+            ),
+        ] {
+            let found = node_files(&script, &format!("acked 1 {fault}"));
+            assert_eq!(found, files_of(&disk.lose_power(keeping).image), "{script}; {fault}");
         }
     }
 }

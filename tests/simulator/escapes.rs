@@ -1,12 +1,12 @@
-//! A node that uses real clocks, files, sockets or threads gets a caution. Logging and other threads do not count.
+//! A node that uses real clocks, files, sockets or threads makes its check inconclusive. Logging and other threads do not count.
 
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 #![expect(clippy::disallowed_methods, reason = "these nodes escape on purpose")]
 
 use crate::nodes::{Behaviour, Store};
-use schism::check::{CheckReport, CheckVerdict};
+use schism::check::{Check, CheckVerdict, RunVerdict};
 use schism::spec::kv::{Get, Put};
-use schism::{Event, Io, Nemesis, check};
+use schism::{Escape, Event, Io, Nemesis, check};
 use std::hint::black_box;
 use std::path::{Path, PathBuf};
 use std::sync::{Barrier, mpsc};
@@ -33,43 +33,73 @@ impl<F: Fn() + 'static> Behaviour for DiskStore<F> {
     }
 }
 
-fn run(boot: impl Fn(&mut Io<Store>) -> Store + Send + Sync + 'static) -> CheckReport {
+fn check_of(boot: impl Fn(&mut Io<Store>) -> Store + Send + Sync + 'static) -> Check<Store> {
     let mut check = check(boot).nodes(1).survives(Nemesis::new().power_loss()).seed(1).cases(20);
     (check.settings().save, check.settings().effort.jobs) = (None, 1);
-    let mut checked = check.linearizable().try_run(&mut |_| {}).expect("it can be checked");
-    checked.report = Vec::from_iter(checked.report.split_whitespace()).join(" ");
-    checked
+    check.linearizable()
 }
 
-/// The report on a correct store that also calls this function.
+/// The check of a correct store that also calls this function.
+fn check_with(escape: impl Fn() + Clone + Send + Sync + 'static) -> Check<Store> {
+    check_of(move |_| Store::new(DiskStore(escape.clone())))
+}
+
+#[track_caller]
+fn report_of(check: Check<Store>, verdict: CheckVerdict) -> String {
+    let checked = check.try_run(&mut |_| {}).expect("it can be checked");
+    assert_eq!(checked.verdict, verdict, "{}", checked.report);
+    Vec::from_iter(checked.report.split_whitespace()).join(" ")
+}
+
 fn pass_with(escape: impl Fn() + Clone + Send + Sync + 'static) -> String {
-    let checked = run(move |_| Store::new(DiskStore(escape.clone())));
-    assert_eq!(checked.verdict, CheckVerdict::Pass, "{}", checked.report);
-    checked.report
+    report_of(check_with(escape), CheckVerdict::Pass)
 }
 
 #[test]
-fn each_kind_of_escape_is_a_caution_with_a_way_out() {
-    let escapes: [(fn(), &str); 5] = [
-        (|| _ = black_box(Instant::now()), "use `io.now()`"),
-        (|| _ = black_box(SystemTime::now()), "use `io.now()`"),
-        (|| _ = std::fs::read(file!()), "use `io.disk()`"),
-        (|| _ = std::os::unix::net::UnixDatagram::unbound(), "use `io.send`"),
-        (|| _ = std::thread::spawn(|| {}).join(), "starts a real thread"),
+fn each_kind_of_escape_prevents_a_pass_until_it_is_allowed() {
+    let escapes: [(fn(), Escape, &str); 5] = [
+        (|| _ = black_box(Instant::now()), Escape::Clock, "use `io.now()`"),
+        (|| _ = black_box(SystemTime::now()), Escape::Clock, "use `io.now()`"),
+        (|| _ = std::fs::read(file!()), Escape::Files, "use `io.disk()`"),
+        (|| _ = std::os::unix::net::UnixDatagram::unbound(), Escape::Sockets, "use `io.send`"),
+        (|| _ = std::thread::spawn(|| {}).join(), Escape::Threads, "starts a real thread"),
     ];
-    for (escape, advice) in escapes {
-        let report = pass_with(escape);
+    for (call, escape, advice) in escapes {
+        let report =
+            report_of(check_with(call).allow_escape(Escape::Undetected), CheckVerdict::Unknown);
+        assert!(
+            report.contains(&format!("`.allow_escape(schism::Escape::{escape:?})`")),
+            "{report}"
+        );
+        assert_eq!(report.matches(advice).count(), 1, "{report}");
+        assert!(report.contains("in `tests::simulator::escapes::each_kind"), "{report}");
+
+        let report = report_of(check_with(call).allow_escape(escape), CheckVerdict::Pass);
         assert_eq!(report.matches("caution a node").count(), 1, "{report}");
-        assert!(report.contains(advice) && report.contains("escapes::each_kind"), "{report}");
+    }
+}
+
+#[test]
+fn a_single_run_with_an_escape_has_no_verdict() {
+    let text = "nodes 1; @0ms c0 -> n1 put k1 1; @acked 1 c0 -> n1 get k1";
+    let check = check_with(|| _ = black_box(Instant::now()));
+    for (mut check, verdict) in [
+        (check.clone(), CheckVerdict::Unknown),
+        (check.allow_escape(Escape::Clock), CheckVerdict::Pass),
+    ] {
+        let cases = check.clone().into_cases().expect("it is valid");
+        let judged = cases.judge(&text.parse().expect("it is valid"));
+        assert_eq!(judged == RunVerdict::Held, verdict == CheckVerdict::Pass, "{judged:?}");
+        check.settings().replay = Some(text.to_owned());
+        report_of(check, verdict);
     }
 }
 
 #[test]
 fn a_failure_names_the_real_clock() {
-    let checked =
-        run(|_| Store::new(DiskStore(|| panic!("{}", Instant::now().elapsed().as_secs() / 999))));
-    assert_eq!(checked.verdict, CheckVerdict::Fail);
-    assert!(checked.report.contains("caution a node reads a real clock"), "{}", checked.report);
+    let check = check_with(|| panic!("{}", Instant::now().elapsed().as_secs() / 999));
+    let report = report_of(check, CheckVerdict::Fail);
+    assert!(report.contains("caution a node reads a real clock"), "{report}");
 }
 
 #[test]
@@ -130,7 +160,7 @@ impl Behaviour for FileStore {
 fn power_losses_are_no_evidence_if_all_data_is_in_real_files() {
     let directory = tempfile::tempdir().expect("it can be created");
     let root = Path::to_owned(directory.path());
-    let checked = run(move |io| {
+    let check = check_of(move |io| {
         let path = root.join(format!("{:?}", std::thread::current().id()));
         if io.incarnation() == 0 {
             _ = std::fs::remove_dir_all(&path);
@@ -138,6 +168,6 @@ fn power_losses_are_no_evidence_if_all_data_is_in_real_files() {
         }
         Store::new(FileStore(path))
     });
-    assert_eq!(checked.verdict, CheckVerdict::Unknown, "{}", checked.report);
-    assert!(checked.report.contains("so no power loss tested anything"), "{}", checked.report);
+    let report = report_of(check.allow_escape(Escape::Files), CheckVerdict::Unknown);
+    assert!(report.contains("so no power loss tested anything"), "{report}");
 }

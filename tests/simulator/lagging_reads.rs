@@ -154,7 +154,8 @@ fn lagging_sets_and_lists_pass() {
 
 #[test]
 fn the_wait_does_not_hide_a_loss() {
-    let report = search(store::<PutGet>(Kind::Loses).keeps_writes()).expect("a failure");
+    let report =
+        search(store::<PutGet>(Kind::Loses).named("store").keeps_writes()).expect("a failure");
     assert!(report.contains("FAILED, lost acknowledged write"), "{report}");
 }
 

@@ -50,6 +50,8 @@ impl Node for Server {
     type Timer = u64;
     type View = usize;
 
+    const CONTAINS_ESCAPES: bool = true;
+
     fn step(&mut self, event: Event<Server>, io: &mut Io<Server>) {
         match event {
             Event::Request { id, op } => {

@@ -213,6 +213,8 @@ impl Node for Member {
     type Timer = Timer;
     type View = Status;
 
+    const CONTAINS_ESCAPES: bool = true;
+
     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
         // Ignore most errors of the library, for example about an outdated probe: there is nothing to do about them.
         match event {

@@ -100,6 +100,8 @@ impl Node for Server {
     /// The number of applied entries, and their digest.
     type View = (u64, u64);
 
+    const CONTAINS_ESCAPES: bool = true;
+
     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
         match event {
             Event::Request { id, op } if self.role().leads() => {

@@ -68,6 +68,8 @@ impl Node for Server {
     type Timer = Timer;
     type View = Status;
 
+    const CONTAINS_ESCAPES: bool = true;
+
     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
         self.tick(matches!(event, Event::Timer(Timer::Tick)), io);
         self.give_up_snapshots(io.now());

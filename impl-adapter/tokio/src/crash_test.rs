@@ -12,7 +12,7 @@ use schism::seed::{Draws, Seed};
 use schism::spec::{MakeSequence, Spec};
 use schism::values::Json;
 use schism::verdict::Verdict;
-use schism::{Check, Nemesis, Property, durability};
+use schism::{Check, Nemesis, Property, RequestId, durability};
 use schism_linux_kernel::{FOLDER, Machine, Output, guest};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::error::Error;
@@ -42,6 +42,8 @@ pub type OpenResult<T> = Result<<T as StateMachineTest>::SystemUnderTest, Box<dy
 ///
 /// After each crash, Schism opens the store again. It must then hold the state after some prefix of the transitions,
 /// which includes all up to the last flush.
+///
+/// When all faults of a case have ended, Schism applies one more transition, and then calls the test's `teardown`.
 ///
 /// The transitions must implement serde's `Serialize` and `Deserialize`, so that regression files can hold them.
 #[diagnostic::on_unimplemented(
@@ -116,7 +118,8 @@ pub struct TransitionsOf<T>(PhantomData<fn() -> T>);
 pub enum Completion {
     /// The test has applied it, and its assertions held.
     Applied,
-    /// Its precondition was false, because a crash or the shrinker has removed an earlier transition.
+    /// Its precondition was false, because a crash or the shrinker has removed an earlier transition. Or it
+    /// came after `teardown`.
     Skipped,
 }
 
@@ -171,6 +174,9 @@ impl<T: CrashTest> Spec for TransitionsOf<T> {
 fn run<T: CrashTest>() {
     failures::begin_reports();
     let (seed, is_first, journal): (u64, bool, Journal) = decode(&guest::receive());
+    if journal.has_ended {
+        skip_all_requests();
+    }
     let initial = Transitions::<T::Reference>::initial_state(Seed(seed));
     // The first request opens the store, so that the faults of earlier steps can hit its creation and its recovery.
     let first = guest::receive();
@@ -183,7 +189,7 @@ fn run<T: CrashTest>() {
     let mut state = recover::<T>(&store, initial, &journal);
     failures::compare(|| T::check_invariants(&store, &state));
     for message in std::iter::once(first).chain(std::iter::repeat_with(guest::receive)) {
-        let Command::Request(id, text) = decode(&message) else { continue };
+        let Some((id, text, is_last)) = decode_request(&message) else { continue };
         let transition = parse::<T>(&text);
         let mut completion = Completion::Skipped;
         if T::Reference::preconditions(&state, &transition) {
@@ -197,8 +203,36 @@ fn run<T: CrashTest>() {
             failures::compare(|| T::check_invariants(&store, &state));
             completion = Completion::Applied;
         }
-        let answer = serde_json::to_string(&Outcome::Ok(completion)).expect("it is plain data");
-        Notice::Answer(id, answer).send();
+        if is_last {
+            // `teardown` may remove the files, so no later incarnation can be compared with the model.
+            Notice::Progress(Progress::Ended).send();
+            failures::compare(|| T::teardown(store, state));
+            answer(id, completion);
+            skip_all_requests();
+        }
+        answer(id, completion);
+    }
+}
+
+/// The id and the text of a request, and whether it ends the case.
+fn decode_request(message: &[u8]) -> Option<(RequestId, String, bool)> {
+    match decode(message) {
+        Command::Request(id, text) => Some((id, text, false)),
+        Command::LastRequest(id, text) => Some((id, text, true)),
+        Command::Disturb(..) => None,
+    }
+}
+
+fn answer(id: RequestId, completion: Completion) {
+    let outcome = serde_json::to_string(&Outcome::Ok(completion)).expect("it is plain data");
+    Notice::Answer(id, outcome).send();
+}
+
+fn skip_all_requests() -> ! {
+    loop {
+        if let Some((id, ..)) = decode_request(&guest::receive()) {
+            answer(id, Completion::Skipped);
+        }
     }
 }
 

@@ -14,6 +14,8 @@ pub(crate) struct Journal {
     pub durable: usize,
     /// Whether the store has matched different states after a restart, so that the test may have chosen a wrong one.
     pub is_ambiguous: bool,
+    /// Whether `teardown` has begun.
+    pub has_ended: bool,
 }
 
 /// A change of the [`Journal`].
@@ -22,12 +24,14 @@ pub(crate) enum Progress {
     Began(String),
     Flushed,
     Recovered { kept: usize, is_ambiguous: bool },
+    Ended,
 }
 
 impl Journal {
     pub(crate) fn apply(&mut self, progress: Progress) {
         match progress {
             Progress::Began(transition) => self.transitions.push(transition),
+            Progress::Ended => self.has_ended = true,
             Progress::Flushed => self.durable = self.transitions.len(),
             Progress::Recovered { kept, is_ambiguous } => {
                 self.transitions.truncate(kept);

@@ -46,6 +46,8 @@ pub(crate) enum Command {
     /// An operation in its text form.
     Request(RequestId, String),
     Disturb(String, u64),
+    /// A request of the quiesce phase of a crash test, after which the test tears its store down.
+    LastRequest(RequestId, String),
 }
 
 /// A message from a node.
@@ -94,7 +96,7 @@ pub(crate) fn run<S: Spec<Ret: Serialize>>(
         loop {
             match decode(&guest::receive()) {
                 Command::Disturb(name, argument) => host::disturb(&name, argument),
-                Command::Request(id, op) => {
+                Command::Request(id, op) | Command::LastRequest(id, op) => {
                     let requests = requests.get_or_insert_with(|| {
                         let (sender, receiver) = unbounded_channel();
                         spawn_spared(move || serve_requests::<S>(host, client, receiver));

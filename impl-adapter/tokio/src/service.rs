@@ -5,6 +5,7 @@ use crate::give_ups::{GiveUps, Life};
 use crate::journal::{BadRecovery, Journal};
 use crate::program::{Command, Notice, Start, decode, encode};
 use crate::{Message, Setup, Timer, View};
+use schism::kernel_version::KernelBehaviour;
 use schism::node::{RemotePanic, Unreliable};
 use schism::spec::Spec;
 use schism::verdict::Failure;
@@ -25,6 +26,7 @@ pub struct Service<S> {
     machine: NodeMachine,
     reports: Reports,
     serves_clients: bool,
+    has_teardown: bool,
     _life: Life,
     spec: PhantomData<S>,
 }
@@ -77,6 +79,7 @@ impl<S: Spec<Ret: DeserializeOwned>> Service<S> {
                 cause: None,
             },
             serves_clients: !setup.without_clients.contains(&id),
+            has_teardown: setup.is_crash_test && io.host.kernel.has(KernelBehaviour::Teardown),
             _life: life,
             spec: PhantomData,
         };
@@ -201,6 +204,9 @@ impl<S: Spec<Ret: DeserializeOwned>> Node for Service<S> {
 
     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
         match event {
+            Event::Request { id, op } if self.has_teardown && io.host.is_quiescing => {
+                self.send(encode(&Command::LastRequest(id, op.to_string())), io);
+            }
             Event::Request { id, op } => {
                 self.send(encode(&Command::Request(id, op.to_string())), io);
             }

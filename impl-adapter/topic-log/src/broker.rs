@@ -253,6 +253,8 @@ impl Node for Broker {
     type Timer = Timer;
     type View = Status;
 
+    const CONTAINS_ESCAPES: bool = true;
+
     fn step(&mut self, event: Event<Broker>, io: &mut Io<Broker>) {
         match event {
             Event::Timer(Timer::Tick) => self.tick(io),

@@ -1,6 +1,6 @@
 //! Delays the end of the process if a thread aborts, as Rust does after a stack overflow or a failed allocation, so that
 //! another thread can still save the schedule that it was running. The process cannot go on, because the thread may hold
-//! locks of the allocator or the standard library.
+//! locks of the allocator or the standard library. It also prints the message of a panic that a hook has held back.
 //!
 //! It works on Unix. This crate is internal, and any release may change it. Use the crate `schism` instead.
 
@@ -15,10 +15,20 @@ pub fn delay_abort<T>(has_aborted: &AtomicBool, work: impl FnOnce() -> T) -> T {
     work()
 }
 
+/// Prints this text to stderr if this thread aborts, until the next call. A panic hook cannot know whether its panic will
+/// unwind, because the last crate of a build chooses that.
+pub fn print_at_abort(text: Option<String>) {
+    #[cfg(unix)]
+    unix::print_at_abort(text);
+    #[cfg(not(unix))]
+    text.into_iter().filter(|_| cfg!(panic = "abort")).for_each(|text| eprint!("{text}"));
+}
+
 #[cfg(unix)]
 mod unix {
     use std::cell::Cell;
     use std::marker::PhantomData;
+    use std::mem::ManuallyDrop;
     use std::sync::Once;
     use std::sync::atomic::{AtomicBool, Ordering};
     use std::{mem, process, ptr};
@@ -30,9 +40,20 @@ mod unix {
     thread_local! {
         /// The flag of this thread, and the process that it is in. A forked child aborts as usual.
         static GUARDED: Cell<Option<(*const AtomicBool, u32)>> = const { Cell::new(None) };
+        /// It has no destructor, so that the handler can read it without allocating.
+        static LAST_WORDS: Cell<Option<ManuallyDrop<String>>> = const { Cell::new(None) };
+    }
+
+    pub(super) fn print_at_abort(text: Option<String>) {
+        install_handler();
+        drop(LAST_WORDS.replace(text.map(ManuallyDrop::new)).map(ManuallyDrop::into_inner));
     }
 
     extern "C" fn handle_abort(signal: libc::c_int) {
+        if let Some(text) = LAST_WORDS.take() {
+            // SAFETY: the pointer and the length are those of the text, and this call is allowed in a signal handler.
+            unsafe { libc::write(libc::STDERR_FILENO, text.as_ptr().cast(), text.len()) };
+        }
         if let Some((has_aborted, _)) = GUARDED.get().filter(|(_, owner)| *owner == process::id()) {
             // SAFETY: the guard of this thread borrows the flag, and is never dropped now.
             unsafe { &*has_aborted }.store(true, Ordering::Relaxed);
@@ -50,8 +71,9 @@ mod unix {
 
     /// Sets the handler, unless the program has one of its own.
     fn install_handler() {
+        static HANDLER: Once = Once::new();
         // SAFETY: all zeros are a valid `sigaction`, and the pointers are those of local values.
-        unsafe {
+        HANDLER.call_once(|| unsafe {
             let mut action: libc::sigaction = mem::zeroed();
             libc::sigaction(libc::SIGABRT, ptr::null(), &raw mut action);
             if action.sa_sigaction == libc::SIG_DFL {
@@ -59,7 +81,7 @@ mod unix {
                     handle_abort as extern "C" fn(libc::c_int) as libc::sighandler_t;
                 libc::sigaction(libc::SIGABRT, &raw const action, ptr::null_mut());
             }
-        }
+        });
     }
 
     pub(super) struct Guard<'a> {
@@ -71,8 +93,7 @@ mod unix {
 
     impl<'a> Guard<'a> {
         pub(super) fn new(has_aborted: &'a AtomicBool) -> Guard<'a> {
-            static HANDLER: Once = Once::new();
-            HANDLER.call_once(install_handler);
+            install_handler();
             let mut memory = Vec::<u8>::with_capacity(SIGNAL_STACK_BYTES);
             // SAFETY: all zeros are a valid `stack_t`. The guard owns the memory until it has restored the former stack.
             let former_stack = unsafe {

@@ -10,6 +10,7 @@ pub use super::shard::Shard;
 pub use super::speculation::{Speculation, side_by_side};
 pub use super::watchdog::TimeLimit;
 use super::watchdog::{MemoryWatch, POLL_INTERVAL, ThreadClock, Watchdog};
+pub use schism_aborts::print_at_abort;
 use schism_history::error::Error;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -152,7 +153,7 @@ impl fmt::Display for Stuck {
         match self {
             Stuck::Overdue(time, stuck_in) => write!(f, "has not ended after {time}: {stuck_in}"),
             Stuck::Aborted => f.write_str(
-                "has aborted, as Rust does if a stack overflows or an allocation fails. Its message is above",
+                "has aborted, as Rust does if a stack overflows, an allocation fails or a panic cannot unwind. Its message is above",
             ),
             Stuck::OutOfMemory(bytes) => write!(
                 f,

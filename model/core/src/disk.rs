@@ -17,9 +17,11 @@ mod description;
 mod directory;
 mod names;
 mod stored_files;
+mod torn_truncation;
 
 pub use stored_files::ChangedLogs;
 pub use stored_files::{PendingDiskFaults, SilentCorruption, StoredFiles};
+pub use torn_truncation::is_inside_page;
 
 /// A handle to a node's files. Get a new one for each call: `io.disk().append("wal", &bytes)`.
 pub struct Disk<'a, N: Node> {

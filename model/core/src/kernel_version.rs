@@ -158,6 +158,10 @@ behaviours! {
     6 => Timing DirectorySyncs,
     /// A node can change the files of the real machine, in an overlay of its own.
     6 => Correction HostOverlay,
+    /// On a `Disk`, only the sync of a log makes its truncation durable, and not the sync of any name.
+    7 => Timing UnsavedTruncations,
+    /// A crash test ends with the test's `teardown`.
+    7 => Correction Teardown,
 }
 
 /// A version of the simulated kernel. The default is the latest.

@@ -157,7 +157,8 @@ pub trait Node: Sized + 'static {
         false
     }
 
-    /// Set by an adapter that uses real clocks, files, sockets or threads to simulate those of its node.
+    /// Set by an adapter that uses real clocks, files, sockets or threads to simulate those of its node. Also set by
+    /// the built-in targets, which run no code of the user, so that they pass on any platform and without symbols.
     #[doc(hidden)]
     const CONTAINS_ESCAPES: bool = false;
 

@@ -17,6 +17,8 @@ pub struct RunOptions {
     pub lacks_progress_rules: bool,
     /// Whether the run replays a failure of a release that never repeated a final read with an acceptable answer.
     pub trusts_recurring_answers: bool,
+    /// Whether the run replays a failure of a release in which a `Disk` saved truncations together with names.
+    pub saves_truncations_with_names: bool,
     /// Whether the run goes on in a livelock, because it replays a failure of another kind.
     pub waits_out_livelocks: bool,
     /// Whether this is a replay, or the run that a report describes.

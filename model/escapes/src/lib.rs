@@ -4,8 +4,8 @@
 //! It replaces entries in the executable's global offset table, through which all such calls go. Defining functions
 //! with the same names would affect every program that links this crate, and conflict with a user's own definitions.
 //!
-//! It works on x86-64 Linux with glibc, and does nothing elsewhere. This crate is internal, and any release may change
-//! it. Use the crate `schism` instead.
+//! It works on x86-64 Linux with glibc, unless a static link or a sanitizer takes the calls out of that table. This crate
+//! is internal, and any release may change it. Use the crate `schism` instead.
 
 /// The thing that a call asks for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -32,22 +32,35 @@ pub struct Observer {
     pub record: fn(Resource, usize, &[usize]),
 }
 
+const ALL: [Resource; 5] = [
+    Resource::Clock,
+    Resource::FileInput,
+    Resource::FileOutput,
+    Resource::Socket,
+    Resource::Thread,
+];
+
 /// Reports all later calls of this process. Only the first observer counts.
-pub fn install(observer: Observer) {
+///
+/// Returns the resources whose calls cannot be reported on this platform, or in this build.
+pub fn install(observer: Observer) -> &'static [Resource] {
     #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
-    linux::install(observer);
+    return linux::install(observer);
     #[cfg(not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")))]
-    let _ = observer;
+    {
+        let _ = observer;
+        &ALL
+    }
 }
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod linux {
-    use super::{Observer, Resource};
+    use super::{ALL, Observer, Resource};
     use libc::{Elf64_Phdr, Elf64_Sym, c_char, c_int, c_uint, c_void};
     use std::ffi::CStr;
     use std::ops::Range;
-    use std::sync::atomic::{AtomicUsize, Ordering};
-    use std::sync::{Once, OnceLock};
+    use std::sync::OnceLock;
+    use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
     use std::{mem, ptr, slice};
 
     const FRAMES_MAX: usize = 64;
@@ -75,11 +88,15 @@ mod linux {
     }
 
     static OBSERVER: OnceLock<Observer> = OnceLock::new();
+    /// For each resource, whether a call has reached a hook before there was an observer.
+    static IS_HOOKED: [AtomicBool; ALL.len()] = [const { AtomicBool::new(false) }; ALL.len()];
 
     /// Only hooks may call it, and never as their last call, because it leaves out exactly two frames.
     #[inline(never)]
     fn observe(resource: Resource) {
-        let Some(observer) = OBSERVER.get() else { return };
+        let Some(observer) = OBSERVER.get() else {
+            return IS_HOOKED[resource as usize].store(true, Ordering::Relaxed);
+        };
         let stack = ptr::from_ref(&resource).addr();
         if (observer.is_wanted)(resource, stack) {
             let mut frames = [0_usize; FRAMES_MAX];
@@ -152,14 +169,25 @@ mod linux {
         ]
     }
 
-    pub(super) fn install(observer: Observer) {
-        static INSTALLED: Once = Once::new();
-        INSTALLED.call_once(|| {
-            OBSERVER.get_or_init(|| observer);
+    pub(super) fn install(observer: Observer) -> &'static [Resource] {
+        static MISSED: OnceLock<Vec<Resource>> = OnceLock::new();
+        MISSED.get_or_init(|| {
             if let Some(executable) = Executable::find() {
                 executable.redirect(&hooks());
             }
-        });
+            use_each_resource();
+            OBSERVER.get_or_init(|| observer);
+            ALL.into_iter().filter(|it| !IS_HOOKED[*it as usize].load(Ordering::Relaxed)).collect()
+        })
+    }
+
+    /// Makes the calls that a node would make, to see whether they reach the hooks. They need not succeed.
+    #[expect(clippy::disallowed_methods, reason = "these calls test the hooks")]
+    fn use_each_resource() {
+        std::hint::black_box(std::time::Instant::now());
+        drop(std::fs::File::options().read(true).write(true).open(""));
+        drop(std::os::unix::net::UnixDatagram::unbound());
+        drop(std::thread::Builder::new().spawn(|| {}).map(std::thread::JoinHandle::join));
     }
 
     /// The main program as the dynamic linker has loaded it.

@@ -2,10 +2,12 @@
 //! a pass needs this account besides the verdicts. Runs, workers and shards add theirs up.
 
 mod control;
+mod escape;
 mod gaps;
 mod services;
 
 pub use control::{Control, ControlResult, DENIED_CONTROL};
+pub use escape::Escape;
 pub use gaps::Scope;
 pub use services::CLIENTS;
 
@@ -83,7 +85,7 @@ pub enum Topic {
     Request,
     /// A [result](ControlResult) of control cases. It is completed by each case that has it.
     Control,
-    /// A kind of real resource that a simulated node has used, such as a clock. Its note is the caution.
+    /// An [`Escape`] of a simulated node, which its note describes. It is completed if the check allows it.
     Escape,
 }
 
@@ -347,8 +349,8 @@ impl Account {
         };
         // These are warnings.
         let is_wanted = |topic: Topic| {
-            ![Topic::Action, Topic::Detection, Topic::Service, Topic::Reach, Topic::Request]
-                .contains(&topic)
+            use Topic::{Action, Detection, Escape, Reach, Request, Service};
+            ![Action, Detection, Escape, Service, Reach, Request].contains(&topic)
                 && is_wanted(topic)
         };
         let untried = self.entries().filter(|(topic, _, it)| is_wanted(*topic) && is_untried(it));
@@ -409,7 +411,9 @@ impl Account {
             (Topic::Detection, Entry { completed: 0, note: Some(note), .. }) => {
                 Some(("unchecked", note.clone()))
             }
-            (Topic::Escape, Entry { note: Some(note), .. }) => Some(("outside", note.clone())),
+            (Topic::Escape, Entry { completed: 1.., note: Some(note), .. }) => {
+                Some(("outside", note.clone()))
+            }
             (Topic::Restart, _) => {
                 let times = format_count(entry.tried, "time");
                 Some(("restarts", format!("{name} ended by itself {times}, and was started again")))

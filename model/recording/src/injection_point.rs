@@ -49,7 +49,11 @@ pub enum PointEffect {
         file: Option<String>,
         nth_of_file: u32,
         nth_of_disk: u32,
+        /// Whether this is a sync before which a power loss can tear a truncation.
+        has_cut: bool,
     },
+    /// A message or a response is sent while a truncation inside a page is unsynced.
+    UnsyncedCut,
     /// The first segment of a TCP connection.
     Connection { to: NodeId },
     /// A timer of a program expires after a quiet time, or closes a connection with a node.
@@ -62,7 +66,7 @@ impl PointEffect {
         match *self {
             PointEffect::Message { to, .. } | PointEffect::Connection { to } => Some(to),
             PointEffect::Reply { caller: peer, .. } | PointEffect::Timer { closes: peer } => peer,
-            PointEffect::Answer | PointEffect::Disk { .. } => None,
+            PointEffect::Answer | PointEffect::Disk { .. } | PointEffect::UnsyncedCut => None,
         }
     }
 }

@@ -25,6 +25,7 @@ use schism_properties::judge::refines::{self, Refines};
 use schism_properties::judge::view_properties::Reach;
 use schism_properties::judge::view_properties::{Agree, Always};
 use schism_properties::judge::{EventuallyConsistent, Property};
+use schism_recording::account::Escape;
 use schism_recording::behaviour::Topic;
 use schism_recording::observation::observe;
 use schism_recording::trace::{End, Trace};
@@ -377,6 +378,13 @@ impl<N: Node> Check<N> {
                 _ = self.subject.invalid_setting.get_or_insert(schism_history::Error::new(text));
             }
         }
+        self
+    }
+
+    /// Lets the check pass although its nodes bypass the simulator in this way, as with a real clock that only feeds a
+    /// metric: `.allow_escape(Escape::Clock)`. Otherwise such a check is inconclusive. Each pass names the escape.
+    pub fn allow_escape(mut self, escape: Escape) -> Check<N> {
+        self.subject.unchecked.allow_escape(escape);
         self
     }
 

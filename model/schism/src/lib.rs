@@ -138,6 +138,7 @@ pub use schism_core::disk::{Disk, DiskError};
 pub use schism_history::{
     ClientId, Error, NodeId, RequestId, Seed, Spec, SyncToken, Time, TimerId, Verdict,
 };
+pub use schism_recording::account::Escape;
 pub use schism_search::saved_failure::orphans::Regressions;
 pub use trace::Trace;
 

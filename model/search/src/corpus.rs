@@ -144,6 +144,7 @@ fn format_place<Op>(place: &Place<Op>, counts: KindCounts) -> String {
     let kind = match &place.what {
         Seen::File(call, name) => format!("{} {name}", call.word()),
         Seen::Pages(count, name) => format!("pages {count} {name}"),
+        Seen::Cut(name) => format!("cut {name}"),
         Seen::Reply(schism_core::fault::ReplyKind { digest, caller, request }) => {
             let request = request.as_deref().unwrap_or_default();
             format!("reply {digest} {} {request}", caller.map_or(0, |node| node.0))
@@ -175,6 +176,7 @@ fn parse_place<Op>(line: &str, case: &Arc<PastCase<Op>>) -> Option<(Place<Op>, K
         ("pages", rest) => rest
             .split_once(' ')
             .and_then(|(count, name)| Some(Seen::Pages(count.parse().ok()?, name.to_owned())))?,
+        ("cut", name) => Seen::Cut(name.to_owned()),
         ("reply", rest) => {
             let mut words = rest.splitn(3, ' ');
             let (digest, caller) = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);

@@ -229,6 +229,19 @@ impl<'a, Op> CaseSource<'a, Op> {
         }
     }
 
+    /// Lets a power loss tear the truncations of a `Disk`, if it hits an event and would otherwise lose nothing.
+    fn tear_truncations(&self, fault: Fault) -> Fault {
+        match fault {
+            Fault::PowerLoss { node, point: point @ Some(_), kept_percent: 100 }
+                if self.run_open.is_some() && !self.has_files =>
+            {
+                let pages = schism_core::fault::KeptPages::TORN_TRUNCATIONS;
+                Fault::PowerLossKeepingPages { node, point, pages }
+            }
+            other => other,
+        }
+    }
+
     /// The role whose faults find the most bugs, if the nodes have one.
     pub fn main_role(&self, shape: &Shape) -> Option<&'static str> {
         match self.style {

@@ -47,6 +47,7 @@ pub(crate) fn file_faults(what: &Seen, shape: &Shape, percent: u8) -> Vec<FileFa
         Seen::Pages(count, _) => {
             page_masks(count).into_iter().map(|mask| Outage(before, pages(mask, 64))).collect()
         }
+        Seen::Cut(_) => vec![Outage(before, Some(KeptData::Pages(KeptPages::TORN_TRUNCATIONS)))],
         Seen::File(FileCall::Syncs, _) => vec![
             Outage(after, nothing),
             Outage(before, part),
@@ -148,6 +149,7 @@ pub fn branch<Op: Clone>(
     walk.note(match place.what {
         Seen::File(..) => "branch at a file",
         Seen::Pages(..) => "branch at unsynced pages",
+        Seen::Cut(_) => "branch at a truncation",
         Seen::State(..) => "branch at a rare state",
         Seen::Rivals(..) => "branch at two leaders",
         Seen::Code(_) => "branch at new code",
@@ -161,7 +163,7 @@ pub fn branch<Op: Clone>(
         (Seen::File(call, name), Some(fault)) => {
             begin_at_file(&mut walk, shape, node, fault, (*call, name));
         }
-        (Seen::Pages(_, name), Some(fault)) => {
+        (Seen::Pages(_, name) | Seen::Cut(name), Some(fault)) => {
             begin_at_file(&mut walk, shape, node, fault, (FileCall::Syncs, name));
         }
         (Seen::Reply(kind), _) => walk.lose_reply(kind, tries),

@@ -40,7 +40,7 @@ impl<Op> Novelties<Op> {
         let list_of = |place: &Place<Op>| match place.what {
             Seen::Code(_) | Seen::Log(_) | Seen::File(..) | Seen::Timer(_) => Some(0),
             Seen::Message(..) | Seen::Reply(_) => Some(1),
-            Seen::Pages(..) | Seen::State(..) | Seen::Rivals(..) => None,
+            Seen::Pages(..) | Seen::Cut(_) | Seen::State(..) | Seen::Rivals(..) => None,
         };
         let Some(list) = places.iter().filter_map(list_of).min() else { return };
         let mut places = places.iter().filter(|place| list_of(place) == Some(list));

@@ -279,11 +279,11 @@ impl<Op> Places<Op> {
                 (Seen::Pages(..), _) => 0,
                 (Seen::Reply(reply), _) if reply.caller.is_some() && kind.counts.tries < 2 => 4,
                 (Seen::Reply(_), _) if kind.counts.tries < 2 => 2,
-                (Seen::Reply(_), _) | (Seen::File(..), 0) => 1,
+                (Seen::Reply(_), _) | (Seen::File(..) | Seen::Cut(_), 0) => 1,
 
                 (Seen::Rivals(..), _) => 1 + u64::from(kind.counts.tries == 0),
-                (Seen::File(..), faults) if kind.counts.tries < faults => 20,
-                (Seen::File(..), _) => 6,
+                (Seen::File(..) | Seen::Cut(_), faults) if kind.counts.tries < faults => 20,
+                (Seen::File(..) | Seen::Cut(_), _) => 6,
                 (Seen::Code(_) | Seen::Message(..) | Seen::State(..), _) => 3,
                 (Seen::Log(_) | Seen::Timer(_), _) => 2,
             };
@@ -313,7 +313,7 @@ const FILES: usize = 1;
 const fn class_of(what: &Seen) -> usize {
     match what {
         Seen::Pages(..) => 0,
-        Seen::File(..) => FILES,
+        Seen::File(..) | Seen::Cut(_) => FILES,
         Seen::Code(_) => 2,
         Seen::Log(_) => 3,
         Seen::Message(..) => 4,

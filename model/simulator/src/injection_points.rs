@@ -2,13 +2,14 @@
 //! It needs nothing from the nodes, so it serves Rust nodes, tokio services and programs alike.
 
 use super::Simulator;
+use super::programs::may_be_torn;
 use schism_core::fault::{CrashPoint, FileCall, Segment, without_numbers};
 use schism_core::node::{Effect, Node};
 use schism_history::id::NodeId;
 use schism_history::seed::Seed;
 use schism_history::time::Time;
 use schism_recording::injection_point::{InjectionPoint, PointEffect};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -35,6 +36,8 @@ pub(super) struct PointRecorder {
     earlier: BTreeMap<(NodeId, Counted), u32>,
     /// For each direction of a connection, the time of its latest data, and the index of the point of that data.
     last_data: BTreeMap<[SocketAddr; 2], (Time, usize)>,
+    /// The logs of the real files that were cut inside a page since their last sync.
+    cut_files: BTreeSet<(NodeId, usize)>,
 }
 
 /// The things that steps count or wait for.
@@ -82,7 +85,12 @@ impl<N: Node> Simulator<'_, N> {
             let crash_point = first_of_kind
                 .map(CrashPoint::Before)
                 .or(is_first_event.then_some(CrashPoint::AfterEffect(done)));
-            for (effect, kind) in self.classify(&mut recorder, node, effect) {
+            let mut points = self.classify(&mut recorder, node, effect);
+            let is_output = matches!(effect, Effect::Send { .. } | Effect::Answer { .. });
+            if is_output && !points.is_empty() && self.has_unsynced_cut(&recorder, node) {
+                points.push((PointEffect::UnsyncedCut, Seed(5)));
+            }
+            for (effect, kind) in points {
                 let (role, at) = (self.process(node).role.name, self.now);
                 let point = InjectionPoint { node, role, at, effect, kind: kind.0, crash_point };
                 self.trace.remarks.injection_points.push(point);
@@ -90,6 +98,11 @@ impl<N: Node> Simulator<'_, N> {
         }
         self.process(node).io.effects = effects;
         self.points = Some(recorder);
+    }
+
+    fn has_unsynced_cut(&self, recorder: &PointRecorder, node: NodeId) -> bool {
+        recorder.cut_files.iter().any(|(own, _)| *own == node)
+            || self.processes[node.index()].io.stored_files.has_tearable_cut(true)
     }
 
     /// Lists the event of a program if it is a timer's. The times for which the program has waited tell its timers apart.
@@ -152,25 +165,42 @@ impl<N: Node> Simulator<'_, N> {
             Effect::Sync { file, .. } => (FileCall::Syncs, file),
             _ => return Vec::new(),
         };
+        self.classify_disk_effect(recorder, node, (effect, call, file), cause)
+    }
+
+    /// The points of a write to the log with the index `file`, or of a sync of it.
+    fn classify_disk_effect(
+        &self,
+        recorder: &mut PointRecorder,
+        node: NodeId,
+        (effect, call, file): (&Effect<N>, FileCall, usize),
+        cause: Seed,
+    ) -> Vec<(PointEffect, Seed)> {
+        let files = &self.processes[node.index()].io.stored_files;
+        let operations = self.file_operations(node, effect);
+        if operations.iter().any(may_be_torn) {
+            recorder.cut_files.insert((node, file));
+        }
+        let has_cut = call == FileCall::Syncs
+            && (recorder.cut_files.remove(&(node, file)) || files.has_tearable_cut(false));
         let mut point = |call, file: Option<String>| {
             let nth_of_disk = recorder.count(node, Counted::File(call, None));
             let name = file.clone().map(|name| Counted::File(call, Some(name)));
             let nth_of_file = name.map_or(1, |name| recorder.count(node, name));
-            (PointEffect::Disk { call, file, nth_of_file, nth_of_disk }, nth_of_file)
+            (PointEffect::Disk { call, file, nth_of_file, nth_of_disk, has_cut }, nth_of_file)
         };
-        let files = &self.processes[node.index()].io.stored_files;
+        let with_cut = |kind: Seed| if has_cut { kind.fork_by_hash("cut") } else { kind };
         if !files.records_real_files() {
             let kind = cause.fork_by_hash((call, without_numbers(files.name(file))));
-            return vec![(point(call, None).0, kind)];
+            return vec![(point(call, None).0, with_cut(kind))];
         }
-        let operations = self.file_operations(node, effect);
         let operations = operations.iter().filter_map(|it| it.call(self.schedule.kernel()));
         let mut names =
             Vec::from_iter(operations.map(|(call, name)| (call, without_numbers(name))));
         // No crash separates the operations of one effect.
         names.dedup();
         let points = names.into_iter().map(|(call, name)| {
-            let kind = Seed(0).fork_by_hash((call, &name));
+            let kind = with_cut(Seed(0).fork_by_hash((call, &name)));
             let (effect, nth) = point(call, Some(name));
             (effect, kind.fork(nth.min(DISTINCT_OPERATIONS).into()))
         });

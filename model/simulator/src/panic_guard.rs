@@ -65,6 +65,7 @@ fn install() {
                 let is_text = info.payload().is::<String>() || info.payload().is::<&str>();
                 let capture = |place| Box::new(PanicSite::capture(place, is_text));
                 SITE.set(info.location().map(capture));
+                campaign::print_at_abort(is_text.then(|| format!("a node {info}\n")));
             } else {
                 previous(info);
             }
@@ -89,6 +90,7 @@ pub(crate) fn catch_panic<R>(code: impl FnOnce() -> R) -> Result<R, CallFailure>
     campaign::count_node_call();
     GUARDED.set(false);
     result.map_err(|payload| {
+        campaign::print_at_abort(None);
         let payload = match schism_core::invariant::pass_on(payload).downcast::<Unreliable>() {
             Ok(unreliable) => return CallFailure::Unreliable(unreliable.0),
             Err(other) => other,

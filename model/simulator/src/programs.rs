@@ -28,6 +28,8 @@ pub(super) struct UnsyncedPages {
     end: Option<u64>,
     /// Whether a write has begun elsewhere.
     has_jumped: bool,
+    /// Whether the file got a length inside a page.
+    has_cut: bool,
 }
 
 impl UnsyncedPages {
@@ -42,6 +44,11 @@ impl UnsyncedPages {
         let count = self.pages.len() as u8;
         (self.has_jumped && (2..=KeptPages::EVERY_MAX).contains(&count)).then_some(count)
     }
+}
+
+/// Whether an operation is a truncation that a power loss can tear, unless it extends its file.
+pub(super) const fn may_be_torn(operation: &FileOperation) -> bool {
+    matches!(*operation, FileOperation::SetLength { length, .. } if schism_core::disk::is_inside_page(length))
 }
 
 impl<N: Node> Run<'_, '_, N> {
@@ -211,12 +218,17 @@ impl<N: Node> Simulator<'_, N> {
             let key = (id, self.process(id).io.incarnation, file);
             if let FileOperation::Write { bytes, .. } = &operation {
                 self.unsynced.entry(key).or_default().add(bytes.clone());
+            } else if may_be_torn(&operation) {
+                self.unsynced.entry(key).or_default().has_cut = true;
             } else if call == FileCall::Syncs {
-                let own = self.unsynced.remove(&key).and_then(|pages| pages.scattered());
+                let own = self.unsynced.remove(&key).unwrap_or_default();
+                if own.has_cut && !own.pages.is_empty() {
+                    self.note_sighting(id, Seen::Cut(without_numbers(name)));
+                }
                 // Another file may never be synced. Its pages keep growing in number, so only two are tried.
                 let mut files = self.unsynced.range((id, key.1, 0)..(id, key.1 + 1, 0));
                 let other = files.any(|(_, it)| it.scattered().is_some()).then_some(2);
-                if let Some(count) = own.or(other) {
+                if let Some(count) = own.scattered().or(other) {
                     self.note_sighting(id, Seen::Pages(count, without_numbers(name)));
                 }
             }

@@ -136,6 +136,7 @@ impl<N: Node> Simulator<'_, N> {
         self.end_idle_period(None);
         self.record(None, None, || EventKind::Quiesce);
         self.trace.remarks.quiesced_at = Some(self.now);
+        self.processes.iter_mut().for_each(|process| process.io.host.is_quiescing = true);
         self.plan.stop();
         if self.manual {
             self.end_manual_mode();

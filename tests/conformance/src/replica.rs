@@ -16,6 +16,8 @@ pub const TICK: Duration = Duration::from_millis(250);
 pub const STORY_START: Duration = Duration::from_secs(2);
 /// See [`Switch::Buffers`].
 pub const FLUSH_KEY: u64 = 3;
+/// See [`Switch::CutsMark`].
+const MARK: &str = "a write is in progress\n";
 
 /// A deviation from the plain store.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -44,11 +46,17 @@ pub enum Switch {
     Buffers,
     /// A `Node` reads the real clock.
     ReadsRealClock,
+    /// Each write is synced with a mark after it. The replica then cuts the mark off, and syncs only the directory.
+    CutsMark,
 
     /// A restarted replica ignores its data.
     Forgets,
     /// Writes are not synced.
     SkipsSync,
+    /// A restarted replica ignores its data if that contains zeros.
+    DistrustsZeros,
+    /// A restarted replica ignores its data if that contains a mark.
+    DistrustsMark,
     /// A restarted replica applies each write twice.
     AppliesTwice,
     /// A restarted replica applies its first write, but reports a refusal.
@@ -190,6 +198,8 @@ pub enum Effect {
     Append(String),
     /// Syncs the data file.
     Sync,
+    /// Cuts this number of bytes off the data file, and syncs its directory.
+    Cut(usize),
     /// Sends a message to this node.
     Send(u32, Message),
     /// Responds to the request with this id.
@@ -224,7 +234,10 @@ impl Replica {
         let incarnation = file.lines().filter(|line| line.starts_with("boot")).count() as u64 + 1;
         let mut replica = Replica { id, switches, incarnation, ..Replica::default() };
         replica.effects = vec![Effect::Append("\nboot\n".to_owned()), Effect::Sync];
-        if !replica.has(Switch::Forgets) {
+        let forgets = replica.has(Switch::Forgets)
+            || replica.has(Switch::DistrustsZeros) && file.contains('\0')
+            || replica.has(Switch::DistrustsMark) && file.contains(MARK);
+        if !forgets {
             let versions = file.lines().filter_map(|line| serde_json::from_str(line).ok());
             replica.data = versions.map(|version: Version| (version.key, version)).collect();
         }
@@ -412,7 +425,13 @@ impl Replica {
         self.data.insert(version.key, version);
         self.effects.push(Effect::Append(format!("{}\n", serde_json::json!(version))));
         let is_buffered = self.has(Switch::Buffers) && version.key < FLUSH_KEY;
-        if !self.has(Switch::SkipsSync) && !is_buffered {
+        if self.has(Switch::CutsMark) {
+            self.effects.extend([
+                Effect::Append(MARK.to_owned()),
+                Effect::Sync,
+                Effect::Cut(MARK.len()),
+            ]);
+        } else if !self.has(Switch::SkipsSync) && !is_buffered {
             self.effects.push(Effect::Sync);
         }
     }

@@ -18,6 +18,11 @@ enum Event {
     Input(Input),
 }
 
+fn cut_off(file: &File, count: usize) -> Result<()> {
+    file.set_len(file.metadata()?.len() - count as u64)?;
+    File::open(".")?.sync_all()
+}
+
 /// Serves until the process is asked to stop. It listens at the addresses `clients` and `peers`. `members` has
 /// both addresses of each node, as `CLIENTS/PEERS,...`. The variable `SWITCHES` holds a JSON array. If `RESPONSE` is set,
 /// each request gets that line.
@@ -49,6 +54,7 @@ pub async fn serve(id: u32, clients: &str, peers: &str, members: &str) -> Result
             match effect {
                 Effect::Append(text) => file.write_all(text.as_bytes())?,
                 Effect::Sync => file.sync_data()?,
+                Effect::Cut(count) => cut_off(&file, count)?,
                 Effect::Send(to, message) => {
                     let line = format!("{}\n", json!([id, message]));
                     links[to as usize - 1].send(line).map_err(Error::other)?;

@@ -20,6 +20,9 @@ pub(crate) fn lose_power(logs: &[StoredLog<'_>], kept: KeptData, describes: bool
     replay_files(logs, last_logs.keys().copied(), &mut disk);
     let loss = match kept {
         KeptData::Percent(percent) => disk.lose_power(Keeping::Percent(percent)),
+        KeptData::Pages(pages) if pages.tears_truncations() => {
+            disk.lose_power(Keeping::TornTruncations { leaves_zeros: pages.leaves_zeros() })
+        }
         KeptData::Pages(pages) => {
             let keeps = &|page| pages.keeps(page);
             disk.lose_power(Keeping::Pages { keeps, leaves_zeros: pages.leaves_zeros() })
@@ -63,6 +66,10 @@ fn describe(disk: &Disk, loss: &Loss, records: &[NameRecord]) -> Vec<String> {
         let line = match (loss.first_changes.get(file), left) {
             _ if left == Some(current) => return None,
             (Some(operation), _) => describe_lost(operation, &paths)?.1,
+            (None, Some(left)) if left.length() > current.length() => {
+                let (path, length) = (path.display(), current.length());
+                format!("`{path}`: its length of {length} bytes was not durable")
+            }
             (None, left) => {
                 let lost = current.differences(left?).into_iter().next();
                 let lost = lost.unwrap_or(left?.length()..current.length());

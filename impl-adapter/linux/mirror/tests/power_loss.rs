@@ -111,6 +111,11 @@ fn random_changes_leave_the_same_data() {
             disk.after_writeback(&|_| usize::MAX, &|page| pages.keeps(page), pages.leaves_zeros());
         let files = mirrored(lives.clone(), &pages.to_string()).0.files();
         assert!(files == expected.files(), "seed {seed}");
+        let torn = disk.lose_power(Keeping::TornTruncations { leaves_zeros: true }).image.files();
+        assert!(
+            mirrored(lives.clone(), "torn truncations and zeros").0.files() == torn,
+            "seed {seed}"
+        );
         let percent = draws.below(101) as u8;
         let expected = disk.after_power_loss_keeping(percent).files();
         assert!(mirrored(lives, &format!("{percent}%")).0.files() == expected, "seed {seed}");

@@ -134,6 +134,12 @@ impl TracedFolder {
         self.lock().record.lose_power(Keeping::Pages { keeps: keeps_page, leaves_zeros })
     }
 
+    /// Like [`TracedFolder::lose_power`], but keeps all changes, and tears each unsynced cut inside a page: the file
+    /// keeps its old length and its old later pages. Unless it `leaves_zeros`, the page must have new data after the cut.
+    pub fn lose_power_tearing_truncations(&self, leaves_zeros: bool) -> Result<PowerLoss> {
+        self.lock().record.lose_power(Keeping::TornTruncations { leaves_zeros })
+    }
+
     /// Describes the rules that the last power loss needed, each with its paths and with the file systems for
     /// which it is known. A second call returns nothing.
     pub fn take_rules(&self) -> Vec<String> {

@@ -67,6 +67,9 @@ impl TracedFolder {
     ) -> Result<PowerLoss> {
         match self.0 {}
     }
+    pub fn lose_power_tearing_truncations(&self, _: bool) -> Result<PowerLoss> {
+        match self.0 {}
+    }
     pub fn lose_power(&self, _: u8) -> Result<PowerLoss> {
         match self.0 {}
     }

@@ -48,6 +48,7 @@ const DROPS_AFTER_ERROR: u8 = 6;
 const HAS_NO_FLUSH: u8 = 7;
 const DROPS_WITH_OWN_MESSAGE: u8 = 8;
 const CHECK_WRITES: u8 = 9;
+const FAILS_AT_TEARDOWN: u8 = 10;
 
 /// The test of a list that a flush writes to a new file.
 struct Test<const BUG: u8>;
@@ -86,6 +87,13 @@ impl<const BUG: u8> StateMachineTest for Test<BUG> {
             _ => {}
         }
         assert_eq!(list, state);
+    }
+
+    fn teardown(list: Vec<u8>, state: Vec<u8>) {
+        assert!(BUG != FAILS_AT_TEARDOWN, "the final comparison fails");
+        assert_eq!(list, state);
+        // Nothing may look at the files afterwards.
+        _ = fs::remove_file("list");
     }
 }
 
@@ -160,4 +168,9 @@ fn a_disk_error_excuses_an_error_in_a_comparison() {
 #[test]
 fn there_is_no_pass_without_a_flush() {
     assert_search::<HAS_NO_FLUSH>(Unknown, "no node went down after a successful flush");
+}
+
+#[test]
+fn each_case_ends_with_the_teardown() {
+    assert_search::<FAILS_AT_TEARDOWN>(Fail, "the final comparison fails");
 }

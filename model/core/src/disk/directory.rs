@@ -2,6 +2,9 @@
 //!
 //! Stored files only grow. A change of the directory binds a name to another stored file, and the list of all changes is
 //! the value of one cell. So crashes, power losses and reverts treat the changes like any other write.
+//!
+//! A name is bound to an *inode*, which is the stored file that held the file's first content. A truncation binds the
+//! inode to a copy. So a power loss can keep a rename, and undo an earlier truncation of the same file.
 
 use std::collections::BTreeSet;
 
@@ -15,19 +18,27 @@ const END: char = '\u{1e}';
 /// The first field of a change. A rename binds its new name first.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Kind {
-    Truncation,
+    /// Binds the name itself to the copy, so a sync of names covers it. Schedules before version 7 have it.
+    TruncationOfName,
     Deletion,
     Rename,
     RenameOfSyncedFile,
+    /// Binds an inode to the copy. The last field is the new length.
+    Truncation,
 }
 
 impl Kind {
-    const ALL: [Kind; 4] =
-        [Kind::Truncation, Kind::Deletion, Kind::Rename, Kind::RenameOfSyncedFile];
+    const ALL: [Kind; 5] = [
+        Kind::TruncationOfName,
+        Kind::Deletion,
+        Kind::Rename,
+        Kind::RenameOfSyncedFile,
+        Kind::Truncation,
+    ];
 
     const fn word(self) -> &'static str {
         match self {
-            Kind::Truncation => "truncation",
+            Kind::Truncation | Kind::TruncationOfName => "truncation",
             Kind::Deletion => "deletion",
             Kind::Rename | Kind::RenameOfSyncedFile => "rename",
         }
@@ -45,9 +56,31 @@ pub(super) struct Directory<'a> {
     changes: Vec<&'a str>,
 }
 
-/// The names that a change binds, each with its stored file.
+/// A change of [`Kind::Truncation`].
+#[derive(Clone, Copy, PartialEq)]
+pub(super) struct Truncation<'a> {
+    pub inode: &'a str,
+    pub copy: &'a str,
+    pub length: usize,
+}
+
+impl<'a> Truncation<'a> {
+    fn parse(change: &'a str) -> Option<Truncation<'a>> {
+        Kind::of(change).filter(|kind| *kind == Kind::Truncation)?;
+        let mut fields = change.split(FIELD).skip(1);
+        let (inode, copy) = fields.next().zip(fields.next())?;
+        Some(Truncation { inode, copy, length: fields.next()?.parse().ok()? })
+    }
+
+    pub(super) fn encode(self) -> String {
+        format!("{}{FIELD}{}", change(Kind::Truncation, &[(self.inode, self.copy)]), self.length)
+    }
+}
+
+/// The names that a change binds, each with its inode.
 fn bindings(change: &str) -> impl Iterator<Item = (&str, &str)> {
-    let mut fields = change.split(FIELD).skip(1);
+    let binds_names = Kind::of(change) != Some(Kind::Truncation);
+    let mut fields = change.split(FIELD).skip(1).filter(move |_| binds_names);
     std::iter::from_fn(move || fields.next().zip(fields.next()))
 }
 
@@ -89,7 +122,11 @@ impl<'a> Directory<'a> {
     /// Describes the changes that another directory lacks, each as a file and a noun: `a` and `rename`.
     pub(super) fn lost_in(&self, kept: &Directory<'_>) -> Vec<(&'a str, &'static str)> {
         let lost = self.changes.iter().filter(|change| !kept.changes.contains(change));
-        lost.filter_map(|it| Some((bindings(it).last()?.0, Kind::of(it)?.word()))).collect()
+        let file = |change| match Truncation::parse(change) {
+            Some(truncation) => self.name_of(self.content_of(truncation.inode)),
+            None => Some(bindings(change).last()?.0),
+        };
+        lost.filter_map(|it| Some((file(*it)?, Kind::of(it)?.word()))).collect()
     }
 
     pub(super) fn push(&mut self, change: &'a str) {
@@ -100,26 +137,50 @@ impl<'a> Directory<'a> {
         self.changes.iter().rev().flat_map(|change| bindings(change))
     }
 
+    /// The earliest first.
+    pub(super) fn truncations(&self) -> impl DoubleEndedIterator<Item = Truncation<'a>> {
+        self.changes.iter().filter_map(|change| Truncation::parse(change))
+    }
+
+    /// The inode that has this name now.
+    pub(super) fn inode<'n>(&self, name: &'n str) -> &'n str
+    where
+        'a: 'n,
+    {
+        self.latest_bindings().find(|(own, _)| *own == name).map_or(name, |(_, inode)| inode)
+    }
+
+    /// The stored file that holds the content of an inode now.
+    pub(super) fn content_of<'n>(&self, inode: &'n str) -> &'n str
+    where
+        'a: 'n,
+    {
+        self.truncations().rfind(|it| it.inode == inode).map_or(inode, |it| it.copy)
+    }
+
     /// The stored file that has this name now.
     pub(super) fn stored_name<'n>(&self, name: &'n str) -> &'n str
     where
         'a: 'n,
     {
-        self.latest_bindings().find(|(own, _)| *own == name).map_or(name, |(_, stored)| stored)
+        self.content_of(self.inode(name))
     }
 
     /// The name that a stored file has now; `None` if it was deleted or replaced.
     pub(super) fn name_of(&self, stored: &'a str) -> Option<&'a str> {
-        let bound = self.latest_bindings().find(|(_, own)| *own == stored);
-        let name = bound.map_or(stored, |(name, _)| name);
+        let inode = self.truncations().rfind(|it| it.copy == stored).map_or(stored, |it| it.inode);
+        let bound = self.latest_bindings().find(|(_, own)| *own == inode);
+        let name = bound.map_or(inode, |(name, _)| name);
         // The change that gave a generated name its meaning may have been lost.
-        let is_lost = bound.is_none() && stored.contains(GENERATED);
+        let is_lost = bound.is_none() && inode.contains(GENERATED);
         (self.stored_name(name) == stored && stored != DIRECTORY && !is_lost).then_some(name)
     }
 
     /// A name for a new stored file.
     pub(super) fn unused_name(&self, is_stored: impl Fn(&str) -> bool) -> String {
-        let is_bound = |name: &str| self.latest_bindings().any(|(_, stored)| stored == name);
+        let is_bound = |name: &str| {
+            self.changes.iter().flat_map(|it| it.split(FIELD)).any(|field| field == name)
+        };
         let mut names = (self.len()..).map(|number| format!("{GENERATED}{number})"));
         names.find(|name| !is_stored(name) && !is_bound(name)).expect("the numbers do not end")
     }
@@ -128,7 +189,7 @@ impl<'a> Directory<'a> {
     pub(super) fn is_removed(&self, name: &str) -> bool {
         let last = self.changes.iter().rfind(|it| bindings(it).any(|(own, _)| own == name));
         last.is_some_and(|it| {
-            Kind::of(it) != Some(Kind::Truncation)
+            Kind::of(it) != Some(Kind::TruncationOfName)
                 && bindings(it).last().is_some_and(|(own, _)| own == name)
         })
     }
@@ -145,20 +206,26 @@ impl<'a> Directory<'a> {
     }
 
     /// Moves the changes that a sync of this file covers before the other unsynced ones, and counts them as synced.
-    /// These are the changes of its name, those that they depend on, and the renames of synced files before a new
-    /// name, such as the `earlier_rename` before the creation of the file. Without a name, it covers all. Returns
-    /// whether it covers any.
+    /// These are its truncations, the changes of its name, those that they depend on, and the renames of synced files
+    /// before a new name, such as the `earlier_rename` before the creation of the file. Without a name, it covers all
+    /// changes of names, and no truncation. Returns whether it covers any.
     pub(super) fn sync(&mut self, name: Option<&'a str>, earlier_rename: Option<&str>) -> bool {
+        let inode = name.map(|name| self.inode(name));
         let mut names = BTreeSet::from_iter(name);
         let (mut covered, mut others) = (Vec::new(), Vec::new());
         let mut saves_name = false;
         for change in self.changes.split_off(self.synced).into_iter().rev() {
+            if let Some(truncation) = Truncation::parse(change) {
+                let list = if inode == Some(truncation.inode) { &mut covered } else { &mut others };
+                list.push(change);
+                continue;
+            }
             let is_covered = name.is_none()
                 || earlier_rename == Some(change)
                 || bindings(change).any(|(name, _)| names.contains(name))
                 || (saves_name && Kind::of(change) == Some(Kind::RenameOfSyncedFile));
             if is_covered {
-                saves_name |= Kind::of(change) != Some(Kind::Truncation);
+                saves_name |= Kind::of(change) != Some(Kind::TruncationOfName);
                 names.extend(bindings(change).map(|(name, _)| name));
                 covered.push(change);
             } else {

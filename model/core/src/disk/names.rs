@@ -2,16 +2,17 @@
 
 use super::Disk;
 use super::creations::Creation;
-use super::directory::{DIRECTORY, Directory, Kind, change};
+use super::directory::{DIRECTORY, Directory, Kind, Truncation, change};
 use super::stored_files::{Content, File, StoredFiles};
-use crate::kernel_version::KernelVersion;
+use crate::kernel_version::{KernelBehaviour, KernelVersion};
 use crate::node::{Effect, Node};
 
 impl<N: Node> Disk<'_, N> {
     /// Cuts a log to a length, or extends it with zeros. A missing log is created.
     ///
-    /// A power loss can undo this until you sync the log or the [directory](Disk::sync_directory). Only a sync of the
-    /// log makes its unsynced bytes durable.
+    /// Until you [sync](Disk::sync) the log, a power loss can undo this. A sync of the directory does not help. A cut
+    /// inside a page of 4,096 bytes can also be [torn](crate::fault::KeptPages::TORN_TRUNCATIONS), so that old bytes
+    /// follow the ones that you append. To rule that out, sync the log before you append.
     ///
     /// # Panics
     /// The file is a cell.
@@ -28,6 +29,17 @@ impl<N: Node> Disk<'_, N> {
         bytes.resize(length, 0);
         let copy = self.io.stored_files.unused_name();
         let is_synced = self.io.disk().was_synced(log);
+        let host = &self.io.host;
+        let change = if host.kernel.has(KernelBehaviour::UnsavedTruncations)
+            && !host.options.saves_truncations_with_names
+        {
+            // The log must still exist if a power loss keeps only its name.
+            self.io.stored_files.creation_of(log).is_synced = is_synced;
+            let inode = self.io.stored_files.directory().inode(log);
+            Truncation { inode, copy: &copy, length }.encode()
+        } else {
+            change(Kind::TruncationOfName, &[(log, &copy)])
+        };
         self.io.stored_files.note_copy(log, &copy, is_synced);
         let source = source.filter(|_| !self.io.stored_files.has_first_rules);
         match source.filter(|file| self.io.disk().durable_length(*file) < shared) {
@@ -38,7 +50,7 @@ impl<N: Node> Disk<'_, N> {
             None if bytes.is_empty() => {}
             None => self.io.disk().append_durable(&copy, &bytes),
         }
-        self.change_directory(&change(Kind::Truncation, &[(log, &copy)]));
+        self.change_directory(&change);
     }
 
     /// The length up to which a file is durable before the node's next effect.
@@ -74,7 +86,7 @@ impl<N: Node> Disk<'_, N> {
         }
         let is_synced = self.io.disk().was_synced(from);
         let files = &self.io.stored_files;
-        let bound = [(to, files.resolve(from)), (from, &files.unused_name())];
+        let bound = [(to, files.directory().inode(from)), (from, &files.unused_name())];
         let kind = if is_synced { Kind::RenameOfSyncedFile } else { Kind::Rename };
         let rename = change(kind, &bound);
         self.change_directory(&rename);
@@ -90,8 +102,9 @@ impl<N: Node> Disk<'_, N> {
         }
     }
 
-    /// Makes all renames, deletions and truncations so far survive a power loss, but no unsynced bytes. Later effects
-    /// wait for it.
+    /// Makes all new names, renames and deletions so far survive a power loss. Later effects wait for it.
+    ///
+    /// As on XFS and btrfs, it saves neither unsynced bytes nor truncations. These need a [sync](Disk::sync) of their file.
     pub fn sync_directory(self) {
         for file in 0..self.io.stored_files.files.len() {
             let files = &self.io.stored_files;
@@ -112,7 +125,7 @@ impl<N: Node> Disk<'_, N> {
         self.write_directory(vec![value]);
     }
 
-    /// Syncs the changes that a sync of this file covers, or all changes.
+    /// Syncs the changes that a sync of this file covers, or all changes of names.
     pub(super) fn sync_names(self, name: Option<&str>) {
         let files = &self.io.stored_files;
         let mut directory: Directory<'_> = files.directory();

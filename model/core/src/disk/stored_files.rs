@@ -63,7 +63,7 @@ pub(crate) type DamageLocator = fn(
 ) -> Option<(Vec<(usize, usize)>, String)>;
 
 /// The unit in which a kernel writes a file to the disk.
-const PAGE: usize = 4096;
+pub(super) const PAGE: usize = 4096;
 
 fn percentage(len: usize, percent: u8) -> usize {
     len * usize::from(percent.min(100)) / 100
@@ -186,6 +186,13 @@ impl File {
         }
     }
 
+    /// Gives a log other bytes, all of which are durable.
+    pub(super) fn replace(&mut self, bytes: Vec<u8>) {
+        self.keep_snapshot();
+        (self.written, self.synced) = (bytes.len(), bytes.len());
+        self.content = Content::Log(bytes);
+    }
+
     /// Copies the earlier content of a log, before a fault changes bytes that are part of it.
     fn keep_snapshot(&mut self) {
         if let (FileSnapshot::Log(len), Content::Log(bytes)) = (&self.snapshot, &self.content) {
@@ -270,7 +277,7 @@ impl StoredFiles {
     }
 
     /// The directory at one of the lengths of its cell.
-    fn directory_at(&self, len: fn(&File) -> usize) -> Directory<'_> {
+    pub(super) fn directory_at(&self, len: fn(&File) -> usize) -> Directory<'_> {
         let cell = self.directory_cell.map(|index| &self.files[index]);
         cell.and_then(|cell| cell.value_at(len(cell))).map(Directory::parse).unwrap_or_default()
     }
@@ -316,7 +323,7 @@ impl StoredFiles {
         }
     }
 
-    fn find_stored(&self, name: &str) -> Option<usize> {
+    pub(super) fn find_stored(&self, name: &str) -> Option<usize> {
         self.files.iter().position(|file| file.name == name)
     }
 
@@ -468,6 +475,12 @@ impl StoredFiles {
     pub fn lose_power(&mut self, kept: KeptData, describes: bool) -> ChangedLogs {
         let changed = self.power_loser.map(|lose| lose(&self.logs(), kept, describes));
         let mut changed = changed.unwrap_or_default();
+        if let KeptData::Pages(pages) = kept
+            && pages.tears_truncations()
+        {
+            let torn = self.tear_truncations(pages.leaves_zeros());
+            changed.lost.extend(torn.into_iter().filter(|_| describes));
+        }
         let names = (0..self.files.len()).filter(|_| describes);
         let names: Vec<Option<String>> =
             names.map(|file| self.visible_name(file).map(str::to_owned)).collect();

@@ -196,6 +196,8 @@ pub struct HostState {
     /// How often the machine has lost power or was replaced. A power loss counts before the node's last messages
     /// are asked for.
     pub reboots: u32,
+    /// Whether the quiesce phase has begun.
+    pub is_quiescing: bool,
     /// For each node, how often it has moved to a new address. Empty before the first move.
     pub moves: Vec<u32>,
     /// Set while [`HostFault::ResetConnections`] concerns only the connections with this node.
@@ -280,6 +282,8 @@ pub enum Seen {
     Reply(super::ReplyKind),
     /// A timer has expired. Holds a digest of what the program did then.
     Timer(u64),
+    /// It syncs a file that it has cut inside a page and written since the last sync. Holds a pattern for the name of the file.
+    Cut(String),
 }
 
 /// An exit of a program that is no failure, because a supervisor starts it again.

@@ -11,11 +11,20 @@ pub struct KeptPages {
     mask: u64,
     every: u8,
     leaves_zeros: bool,
+    tears_truncations: bool,
 }
 
 impl KeptPages {
     /// The largest number of pages after which the selection repeats.
     pub const EVERY_MAX: u8 = 64;
+
+    /// `torn truncations`: keeps all unsynced data, except in a file that was cut inside a page and got new data after
+    /// the cut. That file keeps its old length and its old later pages. The page of the cut has its new content, filled
+    /// up with zeros. ext4 and XFS leave this if the power fails in the middle of a sync.
+    ///
+    /// With [`KeptPages::and_zeros`], a cut without new data is torn too.
+    pub const TORN_TRUNCATIONS: KeptPages =
+        KeptPages { mask: 1, every: 1, leaves_zeros: false, tears_truncations: true };
 
     /// Keeps the pages whose bits are set among the lowest `every` bits of `mask`, and so on for each further
     /// group of that size. `None` if that keeps no page, or `every` is above [`KeptPages::EVERY_MAX`].
@@ -25,7 +34,11 @@ impl KeptPages {
             return None;
         }
         let mask = mask & (u64::MAX >> (KeptPages::EVERY_MAX - every));
-        if mask == 0 { None } else { Some(KeptPages { mask, every, leaves_zeros: false }) }
+        if mask == 0 {
+            None
+        } else {
+            Some(KeptPages { mask, every, leaves_zeros: false, tears_truncations: false })
+        }
     }
 
     /// Lets a file grow without its data: the first lost new page, and lost ones between kept ones, are zeros.
@@ -38,6 +51,12 @@ impl KeptPages {
     #[must_use]
     pub const fn leaves_zeros(self) -> bool {
         self.leaves_zeros
+    }
+
+    /// Whether this is [`KeptPages::TORN_TRUNCATIONS`], with or without zeros.
+    #[must_use]
+    pub const fn tears_truncations(self) -> bool {
+        self.tears_truncations
     }
 
     /// Whether the unsynced page with this index, from 0, is kept.
@@ -60,11 +79,15 @@ impl KeptPages {
 
 impl fmt::Display for KeptPages {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let zeros = if self.leaves_zeros { " and zeros" } else { "" };
+        if self.tears_truncations {
+            return write!(f, "torn truncations{zeros}");
+        }
         f.write_str(if self.mask.is_power_of_two() { "page" } else { "pages" })?;
         for page in (0..usize::from(self.every)).filter(|page| self.keeps(*page)) {
             write!(f, " {}", page + 1)?;
         }
-        write!(f, " of every {}{}", self.every, if self.leaves_zeros { " and zeros" } else { "" })
+        write!(f, " of every {}{zeros}", self.every)
     }
 }
 

@@ -238,6 +238,9 @@ fn kept_data(line: &mut Line) -> Result<KeptData> {
         KeptData::Percent(0)
     } else if line.take_if("page") || line.take_if("pages") {
         KeptData::Pages(kept_pages(line)?)
+    } else if line.take_if("torn") {
+        line.expect(&["truncations"])?;
+        KeptData::Pages(with_zeros(line, KeptPages::TORN_TRUNCATIONS)?)
     } else {
         KeptData::Percent(percent(line, 100)?)
     })
@@ -418,6 +421,11 @@ fn kept_pages(line: &mut Line) -> Result<KeptPages> {
     let too_few = line.error(format!("page {last} needs a group of at least {last} pages"));
     let every = line.number("a number of pages, such as 4", max)? as u8;
     let pages = KeptPages::new(mask, every).filter(|_| u32::from(every) >= last).ok_or(too_few)?;
+    with_zeros(line, pages)
+}
+
+/// Parses `and zeros`, if that follows.
+fn with_zeros(line: &mut Line, pages: KeptPages) -> Result<KeptPages> {
     if line.take_if("and") {
         line.expect(&["zeros"]).map(|()| pages.and_zeros())
     } else {

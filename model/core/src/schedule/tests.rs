@@ -35,6 +35,8 @@ const fn ms(millis: u64) -> Duration {
 fn basic_faults_round_trip() {
     let crash = |node, point| Fault::Crash { node, point };
     let power = |point, kept_percent| Fault::PowerLoss { node: n(2), point, kept_percent };
+    let pages = crate::fault::KeptPages::TORN_TRUNCATIONS;
+    let torn = Fault::PowerLossKeepingPages { node: n(2), point: None, pages };
     let before = |kind| Some(CrashPoint::Before(kind));
     let cut = |both| Fault::Cut { from: n(1), to: n(2), both };
     let table = [
@@ -49,6 +51,7 @@ fn basic_faults_round_trip() {
         ),
         ("power-loss n2", power(None, 0)),
         ("power-loss n2 keeping 40%", power(None, 40)),
+        ("power-loss n2 keeping torn truncations", torn),
         ("power-loss n2 before its next sync keeping 100%", power(before(EffectKind::Sync), 100)),
         (
             "power-loss n2 after effect 0 of its next event",

@@ -70,7 +70,15 @@ impl Account {
         let reach = self.reach_gap(scope).filter(|_| scope.demands(Topic::Reach));
         let actions = self.action_gap().filter(|_| scope.demands(Topic::Action));
         let flushes = self.flush_gap().filter(|_| scope == Scope::Search);
-        unread.chain(reach).chain(lacking).chain(actions).chain(flushes).chain(late).collect()
+        let escapes = self.escape_gaps().into_iter();
+        escapes
+            .chain(unread)
+            .chain(reach)
+            .chain(lacking)
+            .chain(actions)
+            .chain(flushes)
+            .chain(late)
+            .collect()
     }
 
     fn flush_gap(&self) -> Option<String> {

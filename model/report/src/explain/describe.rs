@@ -174,6 +174,9 @@ pub(crate) fn describe_fault(fault: &Fault, resolved: Option<NodeId>) -> FaultTe
         Fault::PowerLoss { kept_percent, .. } => FaultText::OnNode(format!(
             "✗ loses power, {kept_percent}% of the unsynced data survives"
         )),
+        Fault::PowerLossKeepingPages { pages, .. } if pages.tears_truncations() => {
+            FaultText::OnNode("✗ loses power, which tears unsynced truncations".to_owned())
+        }
         Fault::PowerLossKeepingPages { pages, .. } => {
             FaultText::OnNode(format!("✗ loses power, keeping unsynced {pages}"))
         }

@@ -173,7 +173,7 @@ fn warn_of_orphans() {
 }
 
 /// The name of the running test. Without one, a name made of the caller's file and line.
-fn test_name(caller: &Location<'_>) -> String {
+pub(super) fn test_name(caller: &Location<'_>) -> String {
     running_test()
         .unwrap_or_else(|| format!("{}-{}", caller.file().replace(['/', '\\'], "-"), caller.line()))
 }

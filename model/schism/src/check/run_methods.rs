@@ -1,7 +1,7 @@
 //! The methods that run a check. Each erases the type of the nodes and calls the engine, which is
 //! not generic, so a user's test does not compile the search, the shrinker or the reports again.
 
-use super::cargo_test::run_test;
+use super::cargo_test::{run_test, test_name};
 #[cfg(feature = "explorer")]
 use super::open_explorer::{explore, open_explorer};
 use super::{
@@ -34,6 +34,7 @@ use schism_search::any_node::{AnyNode, AnyOp, erase, erase_without_views, restor
 use schism_search::counterexample::{Cost, Counterexample};
 use schism_search::saved_failure::SavedFailure;
 use std::marker::PhantomData;
+use std::panic::Location;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,6 +71,7 @@ impl<N: Node> Check<N> {
     /// # Errors
     /// The check cannot run: it has no nodes, a schedule to replay cannot be parsed, or a case does
     /// not end.
+    #[track_caller]
     pub fn try_run(self, progress: &mut dyn FnMut(u64)) -> Result<CheckReport, Error> {
         self.try_run_announcing(progress, &mut |_| {})
     }
@@ -79,6 +81,7 @@ impl<N: Node> Check<N> {
     ///
     /// # Errors
     /// As for [`Check::try_run`].
+    #[track_caller]
     pub fn try_run_announcing(
         self,
         progress: &mut dyn FnMut(u64),
@@ -90,13 +93,20 @@ impl<N: Node> Check<N> {
     /// Like [`Check::try_run_announcing`]. If the search keeps going, `on_report` receives the report on each failure as
     /// soon as it is ready. The first one gets further lines at the end.
     #[doc(hidden)]
+    #[track_caller]
     pub fn try_run_reporting(
         self,
         progress: &mut dyn FnMut(u64),
         announce: &mut dyn FnMut(&str),
         on_report: &mut dyn FnMut(&CheckReport),
     ) -> Result<CheckReport, Error> {
-        try_run(self.engine(), progress, announce, on_report)
+        let mut engine = self.engine();
+        if engine.subject.name.is_empty() {
+            engine.subject.name = test_name(Location::caller());
+            // Earlier releases saved the failures of such a check under the empty name.
+            engine.settings.aliases.push(String::new());
+        }
+        try_run(engine, progress, announce, on_report)
     }
 
     /// Replays one schedule instead of hunting. `place` says in the report where it came from.
@@ -348,6 +358,7 @@ impl<N: Node> Cases<N> {
         {
             return late.without_detail();
         }
+        let verdict = subject.doubt_escapes(&trace, verdict);
         verdict.without_detail()
     }
 

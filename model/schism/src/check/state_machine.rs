@@ -220,7 +220,7 @@ impl<T: StateMachineTarget> StateMachineTest for StateMachineAdapter<T> {
         let reached = subject.reaches.iter().filter(|it| it.reached(&observation));
         let reached: Vec<String> = reached.map(|it| it.name.clone()).collect();
         with_state::<T, _>(|state| state.reached.extend(reached));
-        match verdict {
+        match subject.doubt_escapes(&trace, verdict) {
             RunVerdict::Held => {}
             RunVerdict::Broken(violation) => {
                 let known =

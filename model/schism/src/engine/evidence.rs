@@ -62,6 +62,7 @@ pub(crate) fn missing_evidence(
     tally.evidence.merge(&trace.remarks.evidence_without_faults);
     tally.add_outcomes(trace);
     *tally.account_mut() = run_account(trace);
+    tally.account_mut().merge(&subject.unchecked);
     count_properties(subject, (trace, schedule.nodes), true, tally.account_mut());
     tally.missing_evidence(scope).into_iter().next()
 }

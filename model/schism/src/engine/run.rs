@@ -20,7 +20,7 @@ use super::explain::run_record::{
 };
 use super::explain::{node_arguments, report_failure};
 use super::hunt::controls::run_controls;
-use super::hunt::sabotage::test_sabotage;
+use super::hunt::sabotage::{find_weak_check, test_sabotage};
 use super::hunt::{Hunt, begin_hunt, continue_hunt};
 use super::saved::replay::{replay_text, report_saved_failure};
 use super::saved::{
@@ -92,7 +92,7 @@ pub(crate) fn try_run(
     let saved_results = replay_saved(&engine);
     engine.subject.known_failures.extend(saved_results.known.iter().map(|it| it.failure.clone()));
     if engine.settings.effort.cases == 0 && saved_results.replayed.is_empty() {
-        return Err(Error::new("0 cases and no saved failures: there is nothing to check"));
+        return without_work(&engine);
     }
     let search =
         engine.settings.has_run_folder.then(|| search_record(&engine.subject, &engine.settings));
@@ -121,6 +121,20 @@ fn without_cases(engine: &Engine, report: String) -> CheckReport {
     checked.seed = engine.settings.base_seed().0;
     checked.set_text(report);
     checked
+}
+
+/// The result of a check that has neither cases nor saved failures. As with proptest, `PROPTEST_CASES=0` asks all tests
+/// of a workspace to replay only their regressions, so a test without any passes.
+fn without_work(engine: &Engine) -> Result<CheckReport, Error> {
+    if !engine.settings.has_env_cases || engine.settings.command.is_some() {
+        return Err(Error::new("0 cases and no saved failures: there is nothing to check"));
+    }
+    let name = &engine.subject.name;
+    let report =
+        format!("{name}: skipped, since PROPTEST_CASES is 0 and there are no saved failures");
+    let mut checked = without_cases(engine, report);
+    checked.verdict = CheckVerdict::Pass;
+    Ok(checked)
 }
 
 /// The end of a command whose search has a time limit.
@@ -325,7 +339,7 @@ fn finish_without_failure(
     }
     checked.vacuous = match &tally.paths {
         // On these paths the model chooses the faults, not the claim.
-        Some(paths) => paths.vacuous(),
+        Some(paths) => [tally.account().escape_gaps(), paths.vacuous()].concat(),
         None => tally.vacuous(claim, engine.settings.is_full(tally.cases)),
     };
     let cut_short = "a known failure has ended each case, and may hide other failures";
@@ -347,19 +361,9 @@ fn finish_without_failure(
         && tally.undecided() == 0
         && checked.vacuous == tally.account().gaps();
     // Whether a test would notice a bug matters only if the test passes.
-    let is_simulated = tally.paths.is_none() && engine.capabilities().controls_events();
-    let tests_sabotage = is_simulated && engine.settings.tests_sabotage(tally.cases);
-    if checked.verdict == CheckVerdict::Pass && tests_sabotage {
-        tally.sabotage = test_sabotage(engine, seed, tally.cases, tally.account_mut());
-        if tally.sabotage.len() < Sabotage::ALL.len()
-            && engine.pass_deadline.is_some_and(|it| it.left().is_zero())
-        {
-            let text = "the kinds of sabotage for which no time was left".to_owned();
-            tally.account_mut().leave_out(Topic::Property, "sabotage", text);
-        }
+    if checked.verdict == CheckVerdict::Pass {
+        add_sabotage(engine, checked, seed, tally);
     }
-    let escapes = tally.account().of(Topic::Escape).filter_map(|(_, entry)| entry.note.clone());
-    checked.record.warnings.extend(escapes.map(|text| (ReportTopic::Other("caution"), text)));
     warning_files::save_warnings(engine, tally.account_mut());
     checked.set_report(explain::pass_entries(&engine.subject.name, tally, claim, &checked.vacuous));
     show_undecided_case(&engine.subject, &engine.settings, checked, tally);
@@ -390,6 +394,25 @@ fn finish_without_failure(
     }
     let line = "before the end; everything that was tested until then passed";
     checked.add_entry(ReportTopic::Other("stopped"), stopped.then(|| line.to_owned()));
+}
+
+/// Tests a check that has passed by sabotage, and takes the pass back if the check cannot notice a loss of data.
+fn add_sabotage(engine: &Engine, checked: &mut CheckReport, seed: Seed, tally: &mut Tally) {
+    let is_simulated = tally.paths.is_none() && engine.capabilities().controls_events();
+    if !is_simulated || !engine.settings.tests_sabotage(tally.cases) {
+        return;
+    }
+    tally.sabotage = test_sabotage(engine, seed, tally.cases, tally.account_mut());
+    if tally.sabotage.len() < Sabotage::ALL.len()
+        && engine.pass_deadline.is_some_and(|it| it.left().is_zero())
+    {
+        let text = "the kinds of sabotage for which no time was left".to_owned();
+        tally.account_mut().leave_out(Topic::Property, "sabotage", text);
+    }
+    if let Some(reason) = find_weak_check(engine, seed, tally.cases, &mut tally.sabotage) {
+        checked.verdict = CheckVerdict::Unknown;
+        checked.vacuous.push(reason);
+    }
 }
 
 /// Shows the schedule of the first case without a verdict, and keeps it in a file. A case of programs depends on

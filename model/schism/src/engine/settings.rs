@@ -108,7 +108,7 @@ pub struct Settings {
     pub(crate) full_cases: u64,
     /// Whether a search that ends with its time did all that the check asks for.
     has_time_budget: bool,
-    has_env_cases: bool,
+    pub(crate) has_env_cases: bool,
     /// Whether the code or the command line has set the number of cases.
     #[doc(hidden)]
     pub has_chosen_cases: bool,

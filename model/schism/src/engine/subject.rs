@@ -33,6 +33,7 @@ use running::RunningSchedules;
 use schism_core::availability::{AVAILABLE, Availability};
 use schism_core::campaign;
 use schism_core::fault::{ActionSet, NamedNode};
+use schism_core::kernel_version::KernelBehaviour;
 use schism_core::node::Node;
 use schism_core::run_options::RunOptions;
 use schism_core::schedule::{Schedule, Timing};
@@ -145,7 +146,7 @@ pub struct Subject<N: Node> {
     pub(crate) properties: Vec<Judge<N>>,
     /// Whether one of the properties may be about the answers that clients get.
     pub(crate) checks_answers: bool,
-    /// The parts of the properties that are not checked. Each pass names them.
+    /// The parts of the properties that are not checked, and the escapes that are allowed. Each pass names them.
     pub(crate) unchecked: Account,
     /// See [`Check::sticky_clients`](crate::check::Check::sticky_clients).
     pub(crate) has_sticky_clients: bool,
@@ -490,10 +491,22 @@ impl<N: Node> Subject<N> {
         }
     }
 
+    /// The verdict for a caller that gets no report. It is unknown if a node has left the simulation.
+    pub(crate) fn doubt_escapes(&self, trace: &Trace<N>, verdict: RunVerdict) -> RunVerdict {
+        if verdict != RunVerdict::Held || trace.remarks.account.of(Topic::Escape).next().is_none() {
+            return verdict;
+        }
+        let mut account = trace.remarks.account.clone();
+        account.merge(&self.unchecked);
+        account.escape_gaps().into_iter().next().map_or(verdict, RunVerdict::Unknown)
+    }
+
     /// Lets a failure that was saved in this format keep its trace and its name.
     pub(crate) fn follow_format(&mut self, format: u32) {
         self.options.lacks_progress_rules = format < FIRST_FORMAT_WITH_PROGRESS_RULES;
         self.options.trusts_recurring_answers = self.options.lacks_progress_rules;
+        self.options.saves_truncations_with_names =
+            format <= KernelBehaviour::UnsavedTruncations.last_version_without().format();
         for clause in Clause::ALL.into_iter().filter(|clause| clause.first_format() > format) {
             self.accept_clause(clause);
         }

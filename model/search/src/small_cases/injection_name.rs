@@ -90,6 +90,7 @@ pub(super) enum Name {
     OutageAtFile,
     CrashAtDisk,
     TornWrite,
+    TornTruncation,
     DiskError,
     PartialWrite,
     SlowSync,

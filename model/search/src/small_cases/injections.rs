@@ -13,6 +13,7 @@ use schism_core::dependency::is_dependency_fault;
 use schism_core::fault::FaultKind::{Crashes, Damage, Partitions, Pauses, PowerLoss, Stops};
 use schism_core::fault::{Caller, ClockFault, DOWNGRADES, DamageKind, DiskCall, DiskFault, Fault};
 use schism_core::fault::{FaultKind, FileCall, FilePattern, FilePoint, Interception, LINK_RESETS};
+use schism_core::fault::{KeptData, KeptPages};
 use schism_core::fault::{
     LinkFault, Overflow, RegionFault, ReplyLoss, Seen, Target, UPGRADES, action_of_word,
 };
@@ -274,9 +275,18 @@ impl<'a, Op> Table<'a, Op> {
                 table.add(Name::Retry, 0, Brief, Fault::Retry { client: ClientId(0), to });
                 table.add_interruptions(point);
             }
-            PointEffect::Disk { call, file, nth_of_file, nth_of_disk } => {
+            PointEffect::Disk { call, file, nth_of_file, nth_of_disk, has_cut } => {
+                if *has_cut {
+                    table.add_torn_truncation(point, file.as_deref(), *nth_of_file);
+                }
                 table.add_outages_at_disk(point, *call, file.as_deref(), *nth_of_file);
                 table.add_disk_errors(*call, *nth_of_disk);
+            }
+            PointEffect::UnsyncedCut => {
+                table.when = When::At(seen.at + Duration::from_micros(1));
+                let (node, pages) = (table.victim.clone(), KeptPages::TORN_TRUNCATIONS.and_zeros());
+                let fault = Fault::PowerLossKeepingPages { node, point: None, pages };
+                table.add(Name::TornTruncation, 1, Brief, fault);
             }
             PointEffect::Connection { to } => table.add_connection_faults(seen.node, *to),
             PointEffect::Timer { closes } => table.add_timer_faults(point, *closes),
@@ -810,6 +820,21 @@ impl<'a, Op> Table<'a, Op> {
             self.add(Name::RequestAtTimer, 1 + u8::from(closes.is_none()), Brief, late);
         }
         self.entries.iter_mut().for_each(|entry| entry.crosses_timer_for = Some(time));
+    }
+
+    /// The power fails just before this sync.
+    fn add_torn_truncation(&mut self, point: &Point, file: Option<&str>, nth: u32) {
+        let (node, pages) = (self.victim.clone(), KeptPages::TORN_TRUNCATIONS);
+        let fault = match (file, point.seen.crash_point) {
+            (Some(name), _) => {
+                let point =
+                    FilePoint::new(false, FileCall::Syncs, FilePattern::new(name)).at_nth(nth);
+                Fault::AtFile { node, point, kept: Some(KeptData::Pages(pages)) }
+            }
+            (None, None) => return,
+            (None, point) => Fault::PowerLossKeepingPages { node, point, pages },
+        };
+        self.add(Name::TornTruncation, 0, Brief, fault);
     }
 
     fn add_outages_at_disk(&mut self, point: &Point, call: FileCall, file: Option<&str>, nth: u32) {

@@ -66,6 +66,11 @@ impl<S: StoreSpec> Store<S> {
             match effect {
                 Effect::Append(text) => io.disk().append("data", text.as_bytes()),
                 Effect::Sync => io.disk().sync("data"),
+                Effect::Cut(count) => {
+                    let length = io.disk().read("data").len() - count;
+                    io.disk().truncate("data", length);
+                    io.disk().sync_directory();
+                }
                 Effect::Send(to, message) => io.send(NodeId(to), message),
                 Effect::Respond(id, Response::Value(value)) => {
                     let (request, op) = &self.requests[id];

@@ -112,6 +112,10 @@ const POWER_LOSS: Row = Row {
     steps: "c0 -> n1 put k1 1; c0 -> n1 get k1; power-loss n1",
     ..PLAIN
 };
+const TORN_TRUNCATION: Row = Row {
+    steps: "c0 -> n1 put k1 1; c0 -> n1 get k1; power-loss n1 keeping torn truncations and zeros",
+    ..POWER_LOSS
+};
 /// In a target file, the write to `k3` becomes the action `flush`.
 const FLUSH: Row = Row {
     promise: "durable-after-flush",
@@ -173,24 +177,9 @@ const fn story_with_warning(kind: WarningKind) -> Row {
     Row { denies: Some(kind), unchecked: &[(Way::RealTime, "the denied warning")], ..STORY }
 }
 
-/// Only a Rust node can make these promises.
+/// Only a Rust node can make these promises, or leave the simulation.
 const RUST_NODE: Row = Row {
     impossible: &[
-        Way::Tokio,
-        Way::BuiltInClient,
-        Way::ClientCommand,
-        Way::Judge,
-        Way::Tests,
-        Way::SecondRole,
-        Way::Container,
-        Way::RealTime,
-    ],
-    ..PLAIN
-};
-/// A `Cluster` returns a bare verdict. The other ways simulate the clock, or run in real time.
-const REAL_CLOCK: Row = Row {
-    impossible: &[
-        Way::Cluster,
         Way::Tokio,
         Way::BuiltInClient,
         Way::ClientCommand,
@@ -273,6 +262,7 @@ rows! {
     plain: "no bug", [], PLAIN => Pass;
     counters: "counters", [], COUNTER => Pass;
     synced: "synced writes and a power loss", [], POWER_LOSS => Pass;
+    tolerated_tear: "recovery tolerates a torn truncation", [CutsMark], TORN_TRUNCATION => Pass;
     buffered: "a power loss undoes writes since the last flush", [Buffers], FLUSH => Pass;
     stops: "a graceful stop", [], STOP => Pass;
     lag: "replicas lag by 10 s", [LocalReads, Lags], Row { settle_seconds: 15, ..ASYNCHRONOUS } => Pass;
@@ -294,6 +284,8 @@ rows! {
 
     lost_write: "a restart loses writes", [Forgets], PLAIN => LOST_WRITE;
     unsynced_write: "a power loss loses writes", [SkipsSync], POWER_LOSS => LOST_WRITE;
+    torn_truncation: "a torn truncation loses writes", [CutsMark, DistrustsZeros], TORN_TRUNCATION => LOST_WRITE;
+    unsynced_truncation: "only the directory is synced after a truncation", [CutsMark, DistrustsMark], POWER_LOSS => LOST_WRITE;
     unsynced_flush: "a power loss loses flushed writes", [SkipsSync], FLUSH => Failure("lost flushed write");
     doubled_write: "a write is applied twice", [AppliesTwice], COUNTER => WRONG_VALUE;
     refused_write: "a refused write is applied", [AppliesRefusedWrite], WRITE_AFTER_RESTART
@@ -328,7 +320,7 @@ rows! {
         story_with_warning(WarningKind::UnstableLeader) => Failure("unstable-leader");
     ignored_request: "the administrator is ignored", [IgnoresAdministrator], ADMIN_REQUEST => Failure("never carried out");
     ignored_reads: "followers ignore reads", [FollowersIgnoreReads], RUST_NODE => Failure("does not serve");
-    real_clock: "a node reads the real clock", [ReadsRealClock], REAL_CLOCK => Warning("Instant::now");
+    real_clock: "a node reads the real clock", [ReadsRealClock], RUST_NODE => Unknown("Escape::Clock");
     crash_in_recovery: "a crash during recovery", [CrashesInRecovery], FOLLOWER_CRASH => CRASH;
     late_crash: "a crash 15 s after a restart", [CrashesLate],
         Row { unchecked: &[(Way::RealTime, "idle")], ..FOLLOWER_CRASH } => CRASH;

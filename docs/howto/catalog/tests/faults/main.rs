@@ -18,7 +18,7 @@ const INDEX: &str = "disturb:corrupt-weight:1..8 disturb:remove-edge:1..8 \
 
 fn search(mistake: Option<Mistake>, faults: &str, cases: u64) -> CheckReport {
     let claim = faults.parse().expect("the claim should parse");
-    let mut check = cluster::check(mistake).survives(claim).cases(cases).seed(1);
+    let mut check = cluster::check(mistake).named("catalog").survives(claim).cases(cases).seed(1);
     // The failures are wanted.
     check.settings().save = None;
     check.settings().shrink_runs_max = Some(300);
@@ -28,7 +28,7 @@ fn search(mistake: Option<Mistake>, faults: &str, cases: u64) -> CheckReport {
 }
 
 fn replay(mistake: Option<Mistake>, schedule: &str) -> CheckReport {
-    let mut check = cluster::check(mistake);
+    let mut check = cluster::check(mistake).named("catalog");
     check.settings().replay = Some(schedule.to_owned());
     let result = check.try_run(&mut |_| {}).expect("the check should run");
     println!("{}\n{}", result.report, result.summary);

@@ -265,7 +265,7 @@ fn soak_a_check_without_types_judges_linearizability_or_says_why_it_cannot() {
 #[ignore = "needs python3"]
 fn soak_a_search_with_a_model_in_rust_finds_only_the_bug() {
     fn search<N: Node>(check: Check<N>) -> (CheckVerdict, String) {
-        let mut check = check.seed(1).cases(20);
+        let mut check = check.named("locks").seed(1).cases(20);
         check.settings().save = None;
         let report = check.try_run(&mut |_| {}).expect("it runs");
         (report.verdict, report.report)

@@ -72,6 +72,9 @@ fn run(folder: &Path, calls: &str, kernel: &dyn Fn(&[&str])) -> Result<()> {
             ["remove", name] => fs::remove_file(folder.join(name))?,
             ["fsync", name] => open(name)?.sync_all()?,
             ["fdatasync", name] => open(name)?.sync_data()?,
+            ["cut", name, length] => {
+                File::options().write(true).open(folder.join(name))?.set_len(number(length))?;
+            }
             ["write", name, offset, length] => {
                 let file = File::options()
                     .write(true)
@@ -172,6 +175,11 @@ fn soak_file_systems_lose_the_data_that_the_model_loses() {
             Rule::PagesInAnyOrder,
         ),
         ("write d/short 5 9, commit", zeros, Rule::Zeros),
+        (
+            "cut d/old 5000, write d/old 5000 100, page d/old 1",
+            Keeping::TornTruncations { leaves_zeros: false },
+            Rule::TornTruncation,
+        ),
     ];
     let (systems, mut failures) = (FileSystem::all(), Vec::new());
     for (calls, keeping, rule) in cases {

@@ -20,6 +20,9 @@ pub enum Keeping<'a> {
     Percent(u8),
     /// All names, and the pages that `keeps` selects; see [`Disk::after_writeback`].
     Pages { keeps: &'a dyn Fn(usize) -> bool, leaves_zeros: bool },
+    /// All changes, except that each unsynced cut inside a page is torn; see [`Rule::TornTruncation`]. Unless it
+    /// `leaves_zeros`, the page must have new data after the cut.
+    TornTruncations { leaves_zeros: bool },
 }
 
 /// A behaviour of file systems that a power loss relies on.
@@ -35,6 +38,8 @@ pub enum Rule {
     TornAppend,
     PagesInAnyOrder,
     Zeros,
+    /// The file keeps its length and its pages from before a cut, but the page of the cut is written.
+    TornTruncation,
     TornPage,
     /// Only failures that were saved on an earlier version of the simulated kernel have this.
     TornSector,
@@ -49,7 +54,7 @@ impl Rule {
             Rule::NameAfterOtherSync => &["btrfs"],
             Rule::NameAfterDataSync | Rule::Zeros => &["ext4"],
             Rule::NameBeforeData => &["XFS"],
-            Rule::TornAppend | Rule::PagesInAnyOrder => &["ext4", "XFS"],
+            Rule::TornAppend | Rule::PagesInAnyOrder | Rule::TornTruncation => &["ext4", "XFS"],
             Rule::TornPage | Rule::TornSector => &[],
         }
     }
@@ -67,6 +72,9 @@ impl fmt::Display for Rule {
             Rule::TornAppend => "an append can be torn at a page of 4,096 bytes",
             Rule::PagesInAnyOrder => "the unsynced pages of a file reach the disk in any order",
             Rule::Zeros => "a file can grow without its data, and then has zeros",
+            Rule::TornTruncation => {
+                "after an unsynced truncation inside a page, that page can reach the disk before the new length"
+            }
             Rule::TornPage => {
                 "an overwrite can be torn at a sector of 512 bytes (not tested, but the documents of \
                  ext4 allow it, and those of btrfs with `nodatacow`)"
@@ -130,6 +138,9 @@ impl Disk {
             Keeping::Pages { keeps, leaves_zeros } => {
                 (self.after_writeback(&|_| usize::MAX, keeps, leaves_zeros), 100)
             }
+            Keeping::TornTruncations { leaves_zeros } => {
+                (self.with_torn_truncations(leaves_zeros), 100)
+            }
         };
         let (names, first_changes, rules) = Default::default();
         let mut loss = Loss { image, names, first_changes, rules };
@@ -174,6 +185,11 @@ impl Disk {
         loss
     }
 
+    fn with_torn_truncations(&self, leaves_zeros: bool) -> Image {
+        let names = self.names.with_first(self.names.pending.len());
+        self.image_with(&names, &mut |_, file, _| file.with_torn_truncation(leaves_zeros))
+    }
+
     /// The path at which an image shows that it lacks a change. `None` if later changes have undone it.
     fn changed_path(
         &self,
@@ -199,6 +215,33 @@ pub(super) fn split(changes: usize, percent: u8) -> (usize, u8) {
 }
 
 impl DurableFile {
+    /// The content if the first cut is torn whose page the file still has, or else with all changes.
+    fn with_torn_truncation(&self, leaves_zeros: bool) -> Content {
+        let cached = self.with_first(self.changes.len());
+        let mut stored = self.content.clone();
+        for (index, change) in self.changes.iter().enumerate() {
+            if let DataChange::SetLength(length) = *change
+                && length < stored.length()
+                && let start = length / PAGE as u64 * PAGE as u64
+                && self.changes[index..].iter().all(|it| it.keeps_byte(start))
+                && (leaves_zeros || (length..start + PAGE as u64).any(|at| cached.byte(at) != 0))
+            {
+                let old_length = stored.length();
+                let written = self.changes[index..].iter().flat_map(DataChange::written_pages);
+                let last = start / PAGE as u64;
+                for page in written.filter(|page| *page < last).chain([last]) {
+                    stored.copy_page(&cached, page);
+                }
+                // Clears the new bytes after the old end.
+                stored.set_length(old_length.next_multiple_of(PAGE as u64));
+                stored.set_length(old_length);
+                return stored;
+            }
+            change.apply(&mut stored);
+        }
+        cached
+    }
+
     /// The rule by which a power loss has `left` this of the `current` content.
     fn rule(&self, keeping: Keeping, left: &Content, current: &Content) -> Rule {
         match keeping {
@@ -217,6 +260,10 @@ impl DurableFile {
                     Rule::TornPage
                 }
             }
+            Keeping::TornTruncations { .. } if *left == self.with_first(usize::MAX) => {
+                Rule::UnsyncedData
+            }
+            Keeping::TornTruncations { .. } => Rule::TornTruncation,
             Keeping::Pages { keeps, .. } => {
                 if *left != self.after_writeback(usize::MAX, keeps, false) {
                     Rule::Zeros
@@ -233,6 +280,11 @@ impl DurableFile {
 }
 
 impl DataChange {
+    /// Whether it leaves the byte at this offset in the file.
+    const fn keeps_byte(&self, offset: u64) -> bool {
+        !matches!(*self, DataChange::SetLength(length) if length <= offset)
+    }
+
     fn to_operation(&self, file: u64) -> Operation {
         match *self {
             DataChange::Write { offset, ref bytes } => {

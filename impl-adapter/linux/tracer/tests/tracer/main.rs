@@ -227,6 +227,30 @@ fn pages_reach_the_disk_in_any_order_but_a_file_grows_only_with_its_data() {
     }
 }
 
+/// The first four results were measured on ext4 and XFS.
+#[test]
+fn only_an_unsynced_cut_inside_a_page_is_torn() {
+    for (script, expected) in [
+        ("truncate -s 5000 data/f", "5000- 3192\0 4096-"),
+        ("truncate -s 5000 data/f; dd bs=100 seek=50", "5000- 100+ 3092\0 4096-"),
+        ("truncate -s 5000 data/f; dd bs=5000 seek=1", "5000- 3192+ 4096-"),
+        (
+            "truncate -s 3000 data/f; sync data/f; truncate -s 1000 data/f; dd bs=100 seek=10",
+            "1000- 100+ 1900\0",
+        ),
+        ("truncate -s 3000 data/f; sync data/f; truncate -s 1000 data/f; dd bs=5000", "3000+"),
+        ("truncate -s 5000 data/f; dd bs=5", "5+ 4995- 3192\0 4096-"),
+        ("truncate -s 4096 data/f; dd bs=4096 seek=1", "4096- 4096+"),
+        ("truncate -s 5000 data/f; truncate -s 0 data/f; dd bs=100", "100+"),
+        ("truncate -s 5000 data/f; sync data/f; dd bs=100 seek=50", "5000- 100+"),
+    ] {
+        let machine = after_writing(script);
+        let loss = machine.disk.lose_power_tearing_truncations(true);
+        assert!(matches!(loss, Ok(PowerLoss::Lost(_))), "{loss:?}");
+        assert_eq!(runs(&machine.read("data/f")), expected, "{script}");
+    }
+}
+
 #[test]
 fn a_lost_new_page_can_leave_zeros() {
     let machine = after_writing("dd bs=12k seek=1");

@@ -118,6 +118,9 @@ impl NodeDisk {
         let node = self.node;
         let loss = match kept {
             KeptData::Percent(percent) => self.folder.lose_power(percent),
+            KeptData::Pages(pages) if pages.tears_truncations() => {
+                self.folder.lose_power_tearing_truncations(pages.leaves_zeros())
+            }
             KeptData::Pages(pages) => self
                 .folder
                 .lose_power_keeping_pages(&|page| pages.keeps(page), pages.leaves_zeros()),

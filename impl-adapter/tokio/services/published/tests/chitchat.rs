@@ -129,7 +129,7 @@ fn chitchat_follows_the_membership_model() {
 
 #[test]
 fn a_detector_that_is_too_patient_is_found() {
-    let mut check = check(1_000.0);
+    let mut check = check(1_000.0).named("gossip");
     let crash = "nodes 3  quiet  linger 5s  survives crashes; @1500ms crash n2";
     check.settings().replay = Some(crash.to_owned());
     let result = check.try_run(&mut |_| {}).expect("the check is valid");

@@ -105,7 +105,7 @@ fn survives_crashes() {
 
 #[test]
 fn the_search_finds_a_store_that_cannot_be_opened() {
-    let mut check = Test::crash_test(1..=100).seed(1);
+    let mut check = Test::crash_test(1..=100).named("store").seed(1);
     check.settings().save = None;
     let report = check.try_run(&mut |_| {}).unwrap().report;
     assert!(report.contains("FAILED, the store cannot be opened"), "{report}");

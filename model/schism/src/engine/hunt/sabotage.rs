@@ -13,6 +13,7 @@ use crate::engine::subject::RunVerdict;
 use crate::engine::trials::cases::case_with_number;
 use schism_core::campaign::{Effort, is_cancelled};
 use schism_core::sabotage::{Sabotage, SabotageResult};
+use schism_core::warning::{WarningKind, WarningLevel};
 use schism_history::seed::Seed;
 use schism_recording::behaviour::{Account, Topic};
 use schism_report::explain::{format_count, format_number};
@@ -79,6 +80,33 @@ pub(crate) fn test_sabotage(
     // The time limit may have left no case for some.
     results.retain(|result| result.tried > 0);
     results
+}
+
+/// Why a check that has passed `cases` cases cannot fail, if its only node can lose all its files unnoticed. With
+/// more nodes, that shows nothing, because the others may repair the loss.
+pub(crate) fn find_weak_check(
+    engine: &Engine,
+    seed: Seed,
+    cases: u64,
+    results: &mut [SabotageResult],
+) -> Option<String> {
+    let subject = &engine.subject;
+    let level = subject.warning_levels.of(WarningKind::WeakChecks);
+    let is_accepted = matches!(level, WarningLevel::Allow | WarningLevel::Warn);
+    let result = results.iter_mut().find(|it| it.sabotage == Sabotage::EmptyDisk)?;
+    if is_accepted || subject.shape.nodes > 1 || !result.affects_claim || result.is_not_applicable()
+    {
+        return None;
+    }
+    // The usual share of the cases is too small to tell, and a rare situation may be needed.
+    if result.first_failing_case.is_none() && result.tried < cases {
+        try_sabotage(engine, result, cases - result.tried, seed, &mut |_| {});
+    }
+    result.is_unnoticed().then(|| {
+        "no property noticed that the only node lost all its files at each restart; add one such as `.keeps_writes()`. \
+         To accept that, add `.warning(WarningKind::WeakChecks, WarningLevel::Allow)` to the check"
+            .to_owned()
+    })
 }
 
 /// Runs up to `cases` more cases of one sabotage, until one of them fails. If none fails, returns the

@@ -6,6 +6,7 @@ use crate::generate::faults::{FaultPlanner, random_node, random_pages, shuffled_
 use crate::generate::simple_faults::{allows_down, hits_any_node};
 use crate::generate::swarm::{restrict, takes_down, usable_kinds};
 use schism_core::dependency::is_dependency_fault;
+use schism_core::fault::KeptPages;
 use schism_core::fault::{ClockFault, CrashPoint, DiskFault, EffectKind, Fault, FaultKind};
 use schism_core::fault::{KeptData, Target};
 use schism_core::schedule::{Action, Anchor, Step, When};
@@ -183,7 +184,15 @@ impl<Op: Clone> Walk<'_, Op> {
         let hits_role = first.is_some_and(|it| matches!(it.targets()[..], [Target::Role(_)]));
         let awaits_work = matches!(
             first,
-            Some(Fault::Crash { point: Some(_), .. } | Fault::PowerLoss { point: Some(_), .. })
+            Some(
+                Fault::Crash { point: Some(_), .. }
+                    | Fault::PowerLoss { point: Some(_), .. }
+                    | Fault::PowerLossKeepingPages {
+                        point: Some(_),
+                        pages: KeptPages::TORN_TRUNCATIONS,
+                        ..
+                    }
+            )
         );
         if is_sudden && self.draws.chance(1, 3) {
             let writer = random_node(self.shape.nodes, &mut self.draws);
@@ -281,6 +290,10 @@ impl<Op: Clone> Walk<'_, Op> {
 
     /// The unsynced data that a power loss keeps.
     fn draw_kept(&mut self) -> KeptData {
+        // Simulated runs show their truncations, so small cases and branches aim at those.
+        if self.source.is_real_time && self.draws.chance(1, 8) {
+            return KeptData::Pages(KeptPages::TORN_TRUNCATIONS.and_zeros());
+        }
         match self.draws.weighted(&[2, 2, 1]) {
             0 => KeptData::Percent(0),
             1 => KeptData::Percent(self.draws.between(30, 99) as u8),
@@ -353,6 +366,6 @@ impl<Op: Clone> Walk<'_, Op> {
             }
             _ => {}
         }
-        vec![fault]
+        vec![self.source.tear_truncations(fault)]
     }
 }

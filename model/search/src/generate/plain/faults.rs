@@ -65,7 +65,7 @@ impl<Op: Clone> Plain<'_, Op> {
             *drawn = node;
             ends.iter_mut().flat_map(Fault::targets_mut).for_each(|target| *target = node.into());
         }
-        (fault, ends)
+        (self.source.tear_truncations(fault), ends)
     }
 
     fn draw_nth(&mut self) -> u32 {

@@ -155,7 +155,7 @@ fn memberlist_follows_the_membership_model() {
 
 #[test]
 fn a_suspicion_that_lasts_too_long_is_found() {
-    let mut check = check(1_000);
+    let mut check = check(1_000).named("gossip");
     let crash = "nodes 3  quiet  linger 12s  survives crashes; @3s crash n2";
     check.settings().replay = Some(crash.to_owned());
     let result = check.try_run(&mut |_| {}).expect("the check is valid");
