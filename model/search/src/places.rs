@@ -276,14 +276,16 @@ impl<Op> Places<Op> {
         for (what, kind) in self.kinds.iter().filter(|(_, kind)| is_possible(kind)) {
             let weight = match (what, faults(what)) {
                 (Seen::Pages(..), faults) if kind.counts.tries < faults => 48,
-                (Seen::Pages(..), _) => 0,
+                (Seen::Pages(..), _) | (Seen::Cut(_), 0) => 0,
+                (Seen::Cut(_), _) if kind.counts.tries < CUT_TRIES => 48,
+                (Seen::Cut(_), _) => 4,
                 (Seen::Reply(reply), _) if reply.caller.is_some() && kind.counts.tries < 2 => 4,
                 (Seen::Reply(_), _) if kind.counts.tries < 2 => 2,
-                (Seen::Reply(_), _) | (Seen::File(..) | Seen::Cut(_), 0) => 1,
+                (Seen::Reply(_), _) | (Seen::File(..), 0) => 1,
 
                 (Seen::Rivals(..), _) => 1 + u64::from(kind.counts.tries == 0),
-                (Seen::File(..) | Seen::Cut(_), faults) if kind.counts.tries < faults => 20,
-                (Seen::File(..) | Seen::Cut(_), _) => 6,
+                (Seen::File(..), faults) if kind.counts.tries < faults => 20,
+                (Seen::File(..), _) => 6,
                 (Seen::Code(_) | Seen::Message(..) | Seen::State(..), _) => 3,
                 (Seen::Log(_) | Seen::Timer(_), _) => 2,
             };
@@ -305,6 +307,9 @@ impl<Op> Places<Op> {
     }
 }
 
+/// The effect of a torn cut depends on the data, so it comes first until it was tried at this number of places.
+const CUT_TRIES: u64 = 8;
+
 const CLASSES: usize = 9;
 /// The last class with operations on files.
 const FILES: usize = 1;
@@ -312,8 +317,8 @@ const FILES: usize = 1;
 /// The kinds of one class share its part of the branches.
 const fn class_of(what: &Seen) -> usize {
     match what {
-        Seen::Pages(..) => 0,
-        Seen::File(..) | Seen::Cut(_) => FILES,
+        Seen::Pages(..) | Seen::Cut(_) => 0,
+        Seen::File(..) => FILES,
         Seen::Code(_) => 2,
         Seen::Log(_) => 3,
         Seen::Message(..) => 4,

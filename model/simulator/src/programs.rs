@@ -18,6 +18,8 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 const PAGE_SIZE: u64 = 4_096;
+/// The first, second, fourth and eighth cut of a file are told apart.
+const CUT_AGE_MAX: u32 = 3;
 
 /// The pages of a file that a program has written since its last sync.
 #[derive(Default)]
@@ -30,6 +32,8 @@ pub(super) struct UnsyncedPages {
     has_jumped: bool,
     /// Whether the file got a length inside a page.
     has_cut: bool,
+    /// The number of earlier syncs of the file that followed a cut and a write.
+    earlier_cuts: u32,
 }
 
 impl UnsyncedPages {
@@ -222,8 +226,15 @@ impl<N: Node> Simulator<'_, N> {
                 self.unsynced.entry(key).or_default().has_cut = true;
             } else if call == FileCall::Syncs {
                 let own = self.unsynced.remove(&key).unwrap_or_default();
-                if own.has_cut && !own.pages.is_empty() {
-                    self.note_sighting(id, Seen::Cut(without_numbers(name)));
+                let can_tear = own.has_cut && !own.pages.is_empty();
+                let earlier_cuts = own.earlier_cuts + u32::from(can_tear);
+                if earlier_cuts > 0 {
+                    self.unsynced.insert(key, UnsyncedPages { earlier_cuts, ..Default::default() });
+                }
+                if can_tear {
+                    // A torn cut harms only what the file held before, so later cuts are places of their own.
+                    let age = earlier_cuts.ilog2().min(CUT_AGE_MAX);
+                    self.note_aged_sighting(id, Seen::Cut(without_numbers(name)), age);
                 }
                 // Another file may never be synced. Its pages keep growing in number, so only two are tried.
                 let mut files = self.unsynced.range((id, key.1, 0)..(id, key.1 + 1, 0));
@@ -236,13 +247,19 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     pub(super) fn note_sighting(&mut self, node: NodeId, what: Seen) {
+        self.note_aged_sighting(node, what, 0);
+    }
+
+    /// Sightings of different ages count as if the cluster were in different states.
+    fn note_aged_sighting(&mut self, node: NodeId, what: Seen, age: u32) {
         let process = &self.processes[node.index()];
         let (role, life) = (process.role.name, process.io.incarnation);
         let others = self.processes.iter().filter(|other| other.io.id != node);
         let down = others.clone().filter(|other| other.is_down() || other.paused).count();
         let cut = others.filter(|other| self.network.links.is_cut(other.io.id, node)).count();
         let state =
-            Seed(0).fork_by_hash((role, life.min(2), down.min(2) as u8, cut.min(2) as u8)).0;
+            Seed(0).fork_by_hash((role, life.min(2), down.min(2) as u8, cut.min(2) as u8)).0
+                ^ u64::from(age);
         if self.sighted.insert(Seed(state).fork_by_hash((node, life, &what)).0) {
             let at = (self.quiesce.is_none() && !self.checks_availability).then_some(self.now);
             self.trace.remarks.sightings.push(Sighting { what, node, at, state });
