@@ -158,6 +158,10 @@ behaviours! {
     6 => Timing DirectorySyncs,
     /// A node can change the files of the real machine, in an overlay of its own.
     6 => Correction HostOverlay,
+    /// The facts `change-proposed`, `follower-matched` and `log-truncated` belong to the reference model.
+    6 => Correction LogFacts,
+    /// A judge and the final test commands get a wait for replicas that lag.
+    7 => Correction LagWaits,
     /// On a `Disk`, only the sync of a log makes its truncation durable, and not the sync of any name.
     7 => Timing UnsavedTruncations,
     /// A crash test ends with the test's `teardown`.

@@ -30,13 +30,8 @@ const GROUP_LENGTH_MAX: usize = 255;
 /// The name of the entry in an account which says that the fact `exact` had no effect.
 pub const UNUSED_EXACT: &str = "exact in real time";
 
-/// The names that were free for the user's own facts in earlier versions, each with a correction of the first version
-/// that reserves it.
-const LATER_NAMES: [(&str, KernelBehaviour); 3] = [
-    ("change-proposed", KernelBehaviour::RecurringAnswers),
-    ("follower-matched", KernelBehaviour::RecurringAnswers),
-    ("log-truncated", KernelBehaviour::RecurringAnswers),
-];
+/// The names that were free for the user's own facts before [`KernelBehaviour::LogFacts`].
+const LATER_NAMES: [&str; 3] = ["change-proposed", "follower-matched", "log-truncated"];
 
 /// `None` stands for the facts without a replication group.
 type GroupName = Option<&'static str>;
@@ -288,7 +283,7 @@ impl FactReader {
         line: &ReportedFact,
         record: &mut Record<'_, S>,
     ) -> Result<Reading, String> {
-        if LATER_NAMES.iter().any(|(name, since)| *name == line.name && !self.version.has(*since)) {
+        if !self.version.has(KernelBehaviour::LogFacts) && LATER_NAMES.contains(&&*line.name) {
             return Ok(Reading { facts: vec![self.custom_fact(line)?], ..Reading::default() });
         }
         self.note_unused_parts(line, record.remarks);

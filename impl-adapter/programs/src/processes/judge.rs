@@ -14,7 +14,6 @@ use schism::any_node::{AnyNode, AnySpec};
 use schism::campaign::is_cancelled;
 use schism::check::External;
 use schism::history::History;
-use schism::kernel_version::KernelVersion;
 use schism::observation::{Observation, observe};
 use schism::secrets::{mask_of_value, without_digests};
 use schism::seed::Seed;
@@ -33,12 +32,6 @@ const NOTHING_TO_JUDGE: &str = "nothing to judge";
 const TIMEOUTS_MAX: u32 = 3;
 /// Maximum number of characters of the clause that identifies a failure.
 const CLAUSE_MAX: usize = 120;
-
-/// Whether a judge and the final test commands get a wait for replicas that lag. Failures that were saved on earlier
-/// versions had none. It is a correction, so the [corrected](KernelVersion::corrected) forms of those versions have it.
-pub(super) fn awaits_lagging_replicas(kernel: KernelVersion) -> bool {
-    kernel.number() >= 7 || kernel == kernel.corrected()
-}
 
 /// Asks the judge about each run.
 pub(super) struct Judge {

@@ -1,7 +1,6 @@
 //! Describes a cluster of programs to the quiesce phase, and compares the digests of its nodes.
 
 use super::{FIRST_OWN_KEY, Hosts, ProcessCluster};
-use crate::processes::judge::awaits_lagging_replicas;
 use crate::processes::system::{Group, Promise};
 use schism::any_node::{AnyNode, AnyOp, AnySpec};
 use schism::history::{History, Outcome};
@@ -142,7 +141,7 @@ where
 {
     /// Whether the final reads go on until a judge accepts them.
     fn asks_judge(&self) -> bool {
-        self.system.judge.is_some() && awaits_lagging_replicas(self.hosts.kernel())
+        self.system.judge.is_some() && self.hosts.kernel().has(KernelBehaviour::LagWaits)
     }
 
     /// Compares the digests and the member lists of the nodes, and reads what the writers have written.

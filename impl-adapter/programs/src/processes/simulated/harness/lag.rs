@@ -5,12 +5,12 @@
 //! the command.
 
 use super::{ServerRun, SystemHarness};
-use crate::processes::judge::awaits_lagging_replicas;
 use crate::processes::operator_protocol::{ToOperator, encode};
 use crate::processes::simulated::test_runs::TestRun;
 use schism::Schedule;
 use schism::any_node::AnyOp;
 use schism::explain::format_duration;
+use schism::kernel_version::KernelBehaviour;
 use schism::trace::{ASSERTION_PROPERTY, TEST_PROPERTY};
 use schism_linux_kernel::Input;
 use std::cell::Cell;
@@ -109,7 +109,9 @@ impl SystemHarness {
     pub(super) fn with_other_pause(&self, schedule: &Schedule<AnyOp>) -> Option<SystemHarness> {
         let FinalTests { attempt, has_failed, have_passed } = &self.final_tests;
         let attempt = match attempt {
-            Attempt::First if has_failed.get() && awaits_lagging_replicas(self.system.kernel) => {
+            Attempt::First
+                if has_failed.get() && self.system.kernel.has(KernelBehaviour::LagWaits) =>
+            {
                 Attempt::Longest
             }
             Attempt::Longest if have_passed.get() => Attempt::Settle,
