@@ -526,9 +526,11 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
         let times: Vec<Time> = run.steps.iter().map_while(|it| Some(it.ran_at?.time)).collect();
         let (mut counts, mut known) = (BTreeMap::new(), BTreeSet::new());
         let is_wanted = |kind, seen: &InjectionPoint| {
+            // A torn cut harms the data of earlier writes, and only this base has writes to other keys.
+            let has_cut = matches!(seen.effect, PointEffect::Disk { has_cut: true, .. });
             // The kinds of the messages of Rust nodes depend on all that led to them.
             (is_on_disk(seen) || self.cluster.has_kernel)
-                && !self.runs.kinds.contains(&kind)
+                && (has_cut || !self.runs.kinds.contains(&kind))
                 && !times.contains(&seen.at)
         };
         let mut points = points_of(self.cluster, 0, (&run.points, self.start), is_wanted);
