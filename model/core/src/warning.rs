@@ -213,6 +213,9 @@ pub struct Warning {
     pub node_name: String,
     #[doc(hidden)]
     pub weight: Weight,
+    /// Whether it is about the end of a child process.
+    #[doc(hidden)]
+    pub is_of_child: bool,
 }
 
 impl Warning {
@@ -233,6 +236,7 @@ impl Warning {
             at: None,
             node_name: node.to_string(),
             weight: Weight::Harmless,
+            is_of_child: false,
         }
     }
 
@@ -300,8 +304,8 @@ pub struct Survey {
     pub warnings: Vec<Warning>,
     /// For how long a thread has been busy until now, perhaps too briefly to raise a warning.
     pub busy_for: Option<std::time::Duration>,
-    /// The number of threads of all processes, without those that were started for one connection.
-    pub standing_threads: u64,
+    /// Its threads and processes.
+    pub workers: Workers,
     /// Whether the stop signal has no effect, because the first process of a container has no handler for it.
     pub drops_stop_signal: bool,
     /// Whether a socket waits for TCP connections.
@@ -314,6 +318,13 @@ pub struct Survey {
     pub connections: Vec<u64>,
     /// The threads that wait for another node.
     pub peer_waits: Vec<PeerWait>,
+}
+
+/// The numbers of threads and processes of a node, without those that were started for one connection.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct Workers {
+    pub threads: u64,
+    pub processes: u64,
 }
 
 /// A thread that waits without a timeout for data from a server.

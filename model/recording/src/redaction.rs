@@ -75,7 +75,7 @@ fn hide_in_remarks(remarks: &mut Remarks, secrets: &Secrets) {
         thread_delays: _, split_writes: _, link_latency: _, exited: _, restarts: _, life_changes: _, sightings: _,
         quiesced_at: _, failing_version: _, has_failed_set_up: _, injection_points: _,
         evidence_without_faults: _, panic_function: _, repeated_reads: _, system_calls: _, fault_hits: _,
-        has_forgotten_data: _, flushes: _, has_unprinted_defect: _, standing_threads: _,
+        has_forgotten_data: _, flushes: _, has_unprinted_defect: _, workers: _,
     } = remarks;
     let (mut quotes, mut sentences): (Vec<&mut String>, Vec<&mut String>) = Default::default();
     for (index, error) in errors {

@@ -137,13 +137,12 @@ pub struct Remarks {
     /// The kinds of warnings that the simulator has looked for.
     #[doc(hidden)]
     pub checked_warnings: BTreeSet<WarningKind>,
-    /// What is no warning yet, but shows a bug if a longer run has it too.
+    /// The findings that are no warnings yet, but show a bug if a longer run has them too.
     #[doc(hidden)]
     pub suspicions: Vec<Warning>,
-    /// The [standing threads](schism_core::warning::Survey::standing_threads) of each node at the end. Empty unless the
-    /// cluster has recovered with the members and programs that it began with.
+    /// Those of each node at the end. Empty unless the cluster has recovered with the programs that it began with.
     #[doc(hidden)]
-    pub standing_threads: std::collections::BTreeMap<NodeId, u64>,
+    pub workers: std::collections::BTreeMap<NodeId, schism_core::warning::Workers>,
     /// The kinds of growth that more repetitions of a fault may confirm.
     #[doc(hidden)]
     pub suspected_warnings: BTreeSet<WarningKind>,

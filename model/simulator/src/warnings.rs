@@ -250,9 +250,7 @@ impl<N: Node> Simulator<'_, N> {
             && self.end.as_ref().is_some_and(|end| has_recovered(end, remarks))
             && !actions.any(|it| matches!(it, Action::Fault(fault) if changes_programs(fault)))
         {
-            remarks
-                .standing_threads
-                .extend(surveys.iter().map(|(id, it)| (*id, it.standing_threads)));
+            remarks.workers.extend(surveys.iter().map(|(id, it)| (*id, it.workers)));
         }
     }
 }

@@ -520,7 +520,7 @@ pub struct ErrorExit {
     pub circumstances: Circumstances,
 }
 
-/// What can explain an error of a thread.
+/// The facts that can explain an error of a thread.
 #[derive(Clone, Copy, Default, Debug, Serialize, Deserialize)]
 pub struct Circumstances {
     /// Whether a connection or a resource has just failed it.
@@ -542,7 +542,7 @@ pub struct Step {
     pub ending: Option<Ending>,
     /// The number of system calls in the event, as a measure of its cost. Those that start or end a program count as many.
     pub calls: u32,
-    /// What holds for any thread that has printed in the event.
+    /// The circumstances of all threads that have printed in the event.
     pub printer: Circumstances,
 }
 

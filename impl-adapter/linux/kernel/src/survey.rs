@@ -28,6 +28,8 @@ pub struct Survey {
     pub busy_for: Option<Nanoseconds>,
     /// The number of threads that were not started for one connection.
     pub standing_threads: u64,
+    /// The same for processes.
+    pub standing_processes: u64,
     /// Whether the stop signal has no effect, because the first process of a container has no handler for it.
     pub drops_stop_signal: bool,
     /// Whether a socket waits for TCP connections.

@@ -29,7 +29,8 @@ pub(crate) fn error_exit_warning(exit: &ErrorExit, node: NodeId) -> Option<Warni
     if let Some(last) = lines.last() {
         text += &format!(" after `{last}`");
     }
-    let warning = Warning::new(WarningKind::Exception, node, message_pattern(&text), text);
+    let mut warning = Warning::new(WarningKind::Exception, node, message_pattern(&text), text);
+    warning.is_of_child = exit.role == ProcessRole::Worker;
     let weight = match exit.role {
         ProcessRole::Worker if !exit.circumstances.serves_connection => Weight::Suspicion,
         _ => Weight::Harmless,

@@ -20,6 +20,8 @@ const PYTHON_BANNERS: [(&str, &str); 8] = [
     ("Exception in callback ", "a callback"),
 ];
 const HANDLER: &str = "a request handler";
+/// A thread whose banner follows other text, such as a progress bar. A logger could print the same for a handled error.
+const LIKELY_THREAD: &str = "a thread, it seems";
 /// Python's servers end the handler of a client that has left by one of these.
 const DISCONNECTS: [&str; 3] =
     ["BrokenPipeError", "ConnectionResetError", "ConnectionAbortedError"];
@@ -118,8 +120,10 @@ impl Exceptions {
             "a thread" => line.starts_with(banner),
             _ => line.contains(banner),
         };
-        match PYTHON_BANNERS.into_iter().find(has) {
-            Some((_, ended)) => Expected::PythonTraceback { ended, lines_left: GAP_MAX },
+        let follows_text = line.ends_with(':') && line.contains(PYTHON_BANNERS[0].0);
+        let ended = PYTHON_BANNERS.into_iter().find(has).map(|(_, ended)| ended);
+        match ended.or(follows_text.then_some(LIKELY_THREAD)) {
+            Some(ended) => Expected::PythonTraceback { ended, lines_left: GAP_MAX },
             None => Expected::Banner,
         }
     }
@@ -196,6 +200,7 @@ impl Exceptions {
         // A server may answer with an error in this way while another node is away.
         let weight = match ended {
             HANDLER => Weight::NeedsFault,
+            LIKELY_THREAD => Weight::Suspicion,
             _ if DISCONNECTS.contains(&class_of(exception)) => Weight::Suspicion,
             _ => Weight::Proof,
         };
@@ -210,7 +215,7 @@ pub(crate) fn weigh_exception(warning: Warning, printer: Circumstances) -> Warni
     let ends_one_request = printer.serves_connection || warning.weight == Weight::NeedsFault;
     let weight = match (ends_one_request, printer.follows_failure) {
         (true, true) => Weight::Harmless,
-        (true, false) => Weight::NeedsFault,
+        (true, false) => warning.weight.min(Weight::NeedsFault),
         (false, true) => Weight::Suspicion,
         (false, false) => warning.weight,
     };

@@ -1,7 +1,7 @@
 //! Puts the kernel's survey of a machine into words: warnings, the places where threads wait, and sorts of resources.
 
 use schism::NodeId;
-use schism::warning::{PeerWait, Survey, SurveyScope, Warning, WarningKind, Weight};
+use schism::warning::{PeerWait, Survey, SurveyScope, Warning, WarningKind, Weight, Workers};
 use schism_linux_kernel::survey::{self as kernel, Blocker, BusyLoop, Resources, ThreadState};
 use schism_linux_kernel::{Clocks, Frame, Input, Machine, Output, Stack, node_at, own_functions};
 use std::collections::BTreeMap;
@@ -32,6 +32,7 @@ pub(crate) fn survey(machine: &mut Machine, node: NodeId, scope: SurveyScope) ->
         busy_loops,
         busy_for,
         standing_threads,
+        standing_processes,
         drops_stop_signal,
         listens,
         mut threads,
@@ -49,7 +50,7 @@ pub(crate) fn survey(machine: &mut Machine, node: NodeId, scope: SurveyScope) ->
         warnings: busy_loops.iter().map(|it| describe_loop(node, it)).chain(deadlocks).collect(),
         waits: if scope == SurveyScope::Warnings { Vec::new() } else { describe_waits(&threads) },
         busy_for: busy_for.map(Duration::from_nanos),
-        standing_threads,
+        workers: Workers { threads: standing_threads, processes: standing_processes },
         drops_stop_signal,
         listens,
         slowed_computation: None,

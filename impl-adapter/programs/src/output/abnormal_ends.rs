@@ -171,7 +171,9 @@ impl AbnormalEnds {
                 Some(crash) => crash.lines.clone(),
                 None => last_lines_of(end.printed).lines().map(str::to_owned).collect(),
             };
-            Warning::new(kind, end.node, cause, &text).with_details(details).at(end.at)
+            let mut warning = Warning::new(kind, end.node, cause, &text);
+            warning.is_of_child = is_child;
+            warning.with_details(details).at(end.at)
         };
         if end.is_of_worker() && end.disturbance != Disturbance::Damage {
             warning(WarningKind::Exception).add_to(&mut self.suspicions);

@@ -102,12 +102,7 @@ pub(super) trait Hosts {
     /// Notes that the program of a node has accepted a connection at its port for clients.
     fn note_listening(&mut self, node: NodeId, port: u16);
     /// See [`Judge::rejects`](super::judge::Judge::rejects).
-    fn is_rejected_by_judge(
-        &self,
-        workload: &ErasedWorkload,
-        run: RunSoFar<'_>,
-        operations: &[usize],
-    ) -> bool;
+    fn is_rejected_by_judge(&self, run: RunSoFar<'_>, operations: &[usize]) -> bool;
     /// Passes a change on to those who keep a record of their own.
     fn publish(&mut self, _change: Change<'_>) {}
 

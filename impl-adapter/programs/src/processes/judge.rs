@@ -5,12 +5,12 @@ mod events;
 mod process;
 
 use super::system::{JudgeCommand, Topology};
-use super::workload::{ErasedWorkload, Workload};
+use super::workload::Workload;
 use crate::{lock, printable};
 use corrupt::corrupted_runs;
-pub(super) use events::Events;
+use events::Events;
 use process::{Decision, JudgeProcess, LINES_MAX, NoVerdict, blames_event};
-use schism::any_node::{AnyNode, AnySpec};
+use schism::any_node::{AnyNode, AnySpec, restore};
 use schism::campaign::is_cancelled;
 use schism::check::External;
 use schism::history::History;
@@ -33,10 +33,20 @@ const TIMEOUTS_MAX: u32 = 3;
 /// Maximum number of characters of the clause that identifies a failure.
 const CLAUSE_MAX: usize = 120;
 
+/// The input of a judge for a run that goes on.
+fn unfinished_events<W: Workload>(run: &Observation<'_, AnyNode>) -> String {
+    let mut text = String::new();
+    run.with_values::<External<W>>(&restore::<W>().history(run.history), &[], &[], &mut |run| {
+        text = Events::text_so_far(run);
+    });
+    text
+}
+
 /// Asks the judge about each run.
 pub(super) struct Judge {
     system: Arc<Topology>,
     command: JudgeCommand,
+    unfinished_events: fn(&Observation<'_, AnyNode>) -> String,
     /// By a digest of the input.
     decisions: Mutex<BTreeMap<u64, Result<Decision, NoVerdict>>>,
     /// Whether it has rejected each unfinished run, by a digest of the input.
@@ -50,12 +60,13 @@ pub(super) struct Judge {
 
 impl Judge {
     /// `None` if the system has no judge.
-    pub(super) fn of(system: &Topology) -> Option<Arc<Judge>> {
+    pub(super) fn of<W: Workload>(system: &Topology) -> Option<Arc<Judge>> {
         let (command, system) = (system.judge.clone()?, Arc::new(system.clone()));
         let (decisions, rejections, idle, timeouts, usual_lines) = Default::default();
         Some(Arc::new(Judge {
             system,
             command,
+            unfinished_events: unfinished_events::<W>,
             decisions,
             rejections,
             idle,
@@ -68,7 +79,6 @@ impl Judge {
     /// answer decides only whether the final reads go on, so an error of the judge is left to its final verdict.
     pub(super) fn rejects<N: Node<Spec = AnySpec>>(
         &self,
-        workload: &ErasedWorkload,
         (trace, nodes): (&Trace<N>, u32),
         operations: &[usize],
     ) -> bool {
@@ -76,7 +86,7 @@ impl Judge {
         let history = History { operations: operations.collect() };
         let mut input = String::new();
         observe(trace, nodes).with_values::<AnyNode>(&history, &[], &[], &mut |run| {
-            input = (workload.unfinished_events)(run);
+            input = (self.unfinished_events)(run);
         });
         let key = Seed(0).fork_by_hash(&input).0;
         if let Some(known) = lock(&self.rejections).get(&key) {

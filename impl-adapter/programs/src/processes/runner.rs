@@ -97,8 +97,11 @@ impl System {
     pub fn simulate_as<S: Workload>(self) -> Result<Check<External<S>>, Error> {
         let (system, check) =
             typed_check::<S>(self.with_working_version(TimeKind::Virtual).into_topology())?;
-        let erased =
-            in_virtual_time(with_both_times(&system, Judge::of(&system).as_ref(), check.clone()))?;
+        let erased = in_virtual_time(with_both_times(
+            &system,
+            Judge::of::<S>(&system).as_ref(),
+            check.clone(),
+        ))?;
         Ok(check.with_time_of(&erased))
     }
 
@@ -176,7 +179,7 @@ fn check_with_promise<W: Workload>(
     system: Topology,
     save_history: SaveHistory<W>,
 ) -> Check<External<W>> {
-    let judge = Judge::of(&system);
+    let judge = Judge::of::<W>(&system);
     W::add_checker(&system.clone(), check_of(system, judge, Box::new(save_history)))
 }
 
@@ -193,7 +196,7 @@ fn erased_check<W: Workload>(
     save_history: HistorySaver<W>,
 ) -> Option<Check<AnyNode>> {
     ErasedWorkload::of::<W>().verify(system).ok()?;
-    let judge = Judge::of(system);
+    let judge = Judge::of::<W>(system);
     let check = W::add_checker(system, check_of(system.clone(), judge.clone(), save_history));
     Some(with_both_times(system, judge.as_ref(), check))
 }

@@ -13,14 +13,12 @@ pub(super) mod stream;
 pub(super) use jepsen::own_requests;
 pub use json_spec::JsonSpec;
 
-use super::judge::Events;
 use super::system::{Promise, Topology};
 use schism::any_node::{AnyNode, AnyOp, AnyRet, AnySpec, erase, restore};
 use schism::check::{Check, External};
 use schism::history::History;
 use schism::judge::sticky_sessions::with_sticky_sessions;
 use schism::judge::{Consistent, EventuallyConsistent, KeepsWrites};
-use schism::observation::Observation;
 use schism::seed::Draws;
 use schism::simulator::catch_panic_text;
 use schism::simulator::ending::find_violation;
@@ -140,8 +138,6 @@ pub(super) struct ErasedWorkload {
     pub allows_stale_reads: fn(&Topology) -> bool,
     /// See [`find_violation`].
     pub judge_responses: fn(&Topology, RunSoFar<'_>, &History<AnySpec>) -> Option<Violation>,
-    /// The input of a judge for a run that goes on.
-    pub unfinished_events: fn(&Observation<'_, AnyNode>) -> String,
     pub final_reads: fn(&Topology, &History<AnySpec>) -> Vec<AnyOp>,
     pub set_up_requests: fn(&Topology, u64) -> Vec<SetUpRequest>,
     pub service_read: fn(&Topology) -> Option<ClientOp>,
@@ -184,7 +180,6 @@ impl ErasedWorkload {
                     }
                     find_violation(&[property], run, &restore::<W>().history(history))
                 },
-                unfinished_events: unfinished_events::<W>,
                 final_reads: |system, history| {
                     let sent = history.operations.iter().map(|it| (restore::<W>().op)(&it.op));
                     W::final_reads(system, &Vec::from_iter(sent))
@@ -207,14 +202,6 @@ impl ErasedWorkload {
             }
         }
     }
-}
-
-fn unfinished_events<W: Workload>(run: &Observation<'_, AnyNode>) -> String {
-    let mut text = String::new();
-    run.with_values::<External<W>>(&restore::<W>().history(run.history), &[], &[], &mut |run| {
-        text = Events::text_so_far(run);
-    });
-    text
 }
 
 /// Extends `reads` by the [`Spec::read_back`] of each operation, without duplicates.

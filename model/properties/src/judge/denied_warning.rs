@@ -36,9 +36,8 @@ fn violation(warning: &Warning, headline: &str, rule: String, end: Time) -> Viol
 }
 
 /// The failure for a warning that shows a bug, in a run that has ended at `end`.
-pub fn proven_violation(warning: &Warning, has_target_file: bool, end: Time) -> Violation {
-    let kind = warning.kind;
-    let headline = match kind {
+pub fn proven_violation(warning: &Warning, acceptance: &str, end: Time) -> Violation {
+    let headline = match warning.kind {
         WarningKind::Exception => "has an error that nothing handles",
         WarningKind::HiddenCrash => "crashes, although a restart hides that",
         WarningKind::ForcedStop => "does not finish its shutdown",
@@ -48,11 +47,7 @@ pub fn proven_violation(warning: &Warning, has_target_file: bool, end: Time) -> 
         WarningKind::Traffic => "keeps sending more messages after a fault",
         _ => "leaks a resource at each fault",
     };
-    let line = match has_target_file {
-        true => format!("`warnings = {{ {kind} = \"warn\" }}` to the target file"),
-        false => format!("`.warning(WarningKind::{kind:?}, WarningLevel::Warn)` to the check"),
-    };
-    violation(warning, headline, format!("this is a bug; to accept it, add {line}"), end)
+    violation(warning, headline, format!("this is a bug; to accept it, {acceptance}"), end)
 }
 
 impl<N: Node> Property<N> for DeniedWarning {

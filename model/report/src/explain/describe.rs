@@ -174,12 +174,7 @@ pub(crate) fn describe_fault(fault: &Fault, resolved: Option<NodeId>) -> FaultTe
         Fault::PowerLoss { kept_percent, .. } => FaultText::OnNode(format!(
             "✗ loses power, {kept_percent}% of the unsynced data survives"
         )),
-        Fault::PowerLossKeepingPages { pages, .. } if pages.tears_truncations() => {
-            FaultText::OnNode("✗ loses power, which tears unsynced truncations".to_owned())
-        }
-        Fault::PowerLossKeepingPages { pages, .. } => {
-            FaultText::OnNode(format!("✗ loses power, keeping unsynced {pages}"))
-        }
+        Fault::PowerLossKeepingPages { pages, .. } => describe_kept_pages(*pages),
         Fault::Stop { .. } => FaultText::OnNode("✗ is stopped".to_owned()),
         Fault::Restart { .. } => FaultText::OnNode("▲ restarts".to_owned()),
         Fault::Pause { .. } => FaultText::OnNode("pauses".to_owned()),
@@ -228,6 +223,13 @@ pub(crate) fn describe_fault(fault: &Fault, resolved: Option<NodeId>) -> FaultTe
         Fault::Backup { .. } => FaultText::OnNode("a backup of its data is taken".to_owned()),
         _ => describe_machine_fault(fault, name),
     }
+}
+
+fn describe_kept_pages(pages: schism_core::fault::KeptPages) -> FaultText {
+    FaultText::OnNode(match pages.tears_truncations() {
+        true => "✗ loses power, which tears unsynced truncations".to_owned(),
+        false => format!("✗ loses power, keeping unsynced {pages}"),
+    })
 }
 
 fn describe_disturbance(name: &str, argument: u64, lasts: Option<Duration>) -> String {

@@ -35,7 +35,14 @@ impl<N: Node> Check<N> {
     pub(super) fn warnings_of(&self, schedule: &Schedule<Op<N>>) -> Account {
         let remarks = self.subject.run(schedule, Recording::default()).remarks;
         let mut account = Account::default();
-        count_warnings(self.subject.warning_levels, &remarks, &String::new, &mut account);
+        // The caller gets no failure, so the warnings that show a bug are listed too.
+        let mut levels = self.subject.warning_levels;
+        for kind in WarningKind::ALL.iter().copied() {
+            if levels.of(kind) == WarningLevel::Auto {
+                levels.set(kind, WarningLevel::Warn);
+            }
+        }
+        count_warnings(levels, &remarks, &String::new, &mut account);
         account
     }
 

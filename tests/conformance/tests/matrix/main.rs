@@ -64,7 +64,6 @@ impl Outcome {
             (Expected::Pass, Some(CheckVerdict::Pass)) => !says(" warning "),
             (Expected::Failure(words), Some(CheckVerdict::Fail))
             | (Expected::Unknown(words), Some(CheckVerdict::Unknown))
-            | (Expected::Warning(words), Some(CheckVerdict::Pass))
             | (
                 Expected::Unchecked(words),
                 Some(CheckVerdict::Pass | CheckVerdict::Unknown) | None,

@@ -13,7 +13,6 @@ fn table() -> String {
         let cells = WAYS.map(|(way, _)| match row.expected_in(way) {
             Some(Expected::Pass) => "pass",
             Some(Expected::Failure(_)) => "fail",
-            Some(Expected::Warning(_)) => "warning",
             Some(Expected::Unchecked(_)) => "**unchecked**",
             Some(Expected::Unknown(_)) => "no verdict",
             None => "–",

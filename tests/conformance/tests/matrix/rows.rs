@@ -1,7 +1,7 @@
 //! The rows of the matrix, and their tests.
 
 use super::{Mode, Way, assert_cells};
-use Expected::{Failure, Pass, Unchecked, Unknown, Warning};
+use Expected::{Failure, Pass, Unchecked, Unknown};
 use schism::warning::WarningKind;
 use schism_conformance::replica::Switch::{self, *};
 use schism_conformance::story::Story;
@@ -12,7 +12,6 @@ use schism_test_scale::by_scale;
 pub(crate) enum Expected {
     Pass,
     Failure(&'static str),
-    Warning(&'static str),
     Unchecked(&'static str),
     Unknown(&'static str),
 }

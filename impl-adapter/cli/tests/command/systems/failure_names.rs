@@ -124,7 +124,8 @@ fn a_mark_without_the_name_of_a_test_hides_only_its_own_message() {
 fn a_mark_for_one_service_hides_no_other() {
     let keys = |broken: &str| {
         let role = |name| format!("[roles.{name}]\nstart = '{{here}}/node {name} {broken}'\n");
-        format!("survives = 'crashes'\ntests = 'tests'\n{}{}", role("mailer"), role("payments"))
+        let common = "survives = 'crashes'\ntests = 'tests'\nwarnings.weak-checks = 'allow'";
+        format!("{common}\n{}{}", role("mailer"), role("payments"))
     };
     let node = "[ -e up -a $1 = $2 ] && { echo 'fatal: no database'; exit 1; }; >up; sleep 9999";
     let target = Target::new(&keys("mailer"), &[("node", node), ("tests/finally_a", "")]);

@@ -17,6 +17,8 @@ def report():
 
 def keep_reporting():
     while True:
+        if MODE == "thread-with-progress":
+            print("\rreporting...", end="", file=sys.stderr, flush=True)
         report()
         time.sleep(1)
 
@@ -85,6 +87,7 @@ def give_up():
 
 {
     "thread": lambda: start(keep_reporting),
+    "thread-with-progress": lambda: start(keep_reporting),
     "supervised-thread": lambda: start(supervise),
     "worker": fork_worker,
     "replaced-worker": lambda: start(replace_workers),

@@ -37,8 +37,9 @@ fn a_later_restart_hides_no_loss() {
 #[test]
 #[ignore = "needs /usr/bin/python3"]
 fn work_that_a_fault_ends_for_good_fails() {
-    replay(["peer", "thread"], 1, "its threads stay at 1, whereas it has 2 without faults");
-    replay(["peer", "worker"], 1, "its threads stay at 1, whereas it has 2 without faults");
+    replay(["peer", "thread"], 1, "its threads stay at 1, whereas it has 2 in a run");
+    replay(["peer", "thread-with-progress"], 1, "its threads stay at 1");
+    replay(["peer", "worker"], 1, "its processes stay at 1, whereas it has 2 in a run");
     replay(["peer", "task"], 1, "it sends nothing any more");
 }
 

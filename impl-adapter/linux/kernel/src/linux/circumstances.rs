@@ -6,6 +6,7 @@
 use super::arguments::Call;
 use super::descriptors::{Body, Descriptor};
 use super::{Kernel, MILLISECOND};
+use crate::survey::Survey;
 use crate::{Circumstances, Nanoseconds};
 use libc::*;
 
@@ -44,6 +45,17 @@ impl Dealings {
     }
 }
 
+fn may_have_failed(call: &Call, result: i64) -> bool {
+    match call.number {
+        // A connection without blocking tells its failure through an option of the socket.
+        SYS_connect => true,
+        SYS_getsockopt => call.arguments[2] as i32 == SO_ERROR,
+        // Runtimes enforce the timeout of a socket in this way.
+        SYS_poll | SYS_ppoll => result == 0 && call.arguments[1] == 1,
+        _ => result < 0 && FAILURES.contains(&(-result as i32)),
+    }
+}
+
 impl Kernel {
     fn is_connection(&self, call: &Call) -> bool {
         self.descriptors.find(Descriptor(call.arguments[0] as i32)).is_ok_and(|id| {
@@ -58,22 +70,12 @@ impl Kernel {
         let (now, thread) = (self.clocks.now, self.threads.current());
         let dealings = &mut thread.dealings;
         dealings.accepted_at.take_if(|_| is_read);
-        match call.number {
-            SYS_accept | SYS_accept4 if result >= 0 => dealings.accepted_at = Some(now),
-            _ if is_read => dealings.failed_at = (result <= 0).then_some(now),
-            // A connection without blocking tells its failure through an option of the socket.
-            SYS_connect => dealings.failed_at = Some(now),
-            SYS_getsockopt if call.arguments[2] as i32 == SO_ERROR => {
-                dealings.failed_at = Some(now)
-            }
-            // Runtimes enforce the timeout of a socket in this way.
-            SYS_poll | SYS_ppoll if result == 0 && call.arguments[1] == 1 => {
-                dealings.failed_at = Some(now)
-            }
-            _ if result < 0 && FAILURES.contains(&(-result as i32)) => {
-                dealings.failed_at = Some(now)
-            }
-            _ => {}
+        if matches!(call.number, SYS_accept | SYS_accept4) && result >= 0 {
+            dealings.accepted_at = Some(now);
+        } else if is_read {
+            dealings.failed_at = (result <= 0).then_some(now);
+        } else if may_have_failed(call, result) {
+            dealings.failed_at = Some(now);
         }
     }
 
@@ -97,8 +99,11 @@ impl Kernel {
         known.serves_connection |= new.serves_connection;
     }
 
-    pub(super) fn count_standing_threads(&self) -> u64 {
+    pub(super) fn count_workers(&self, survey: &mut Survey) {
         let threads = self.threads.all.iter();
-        threads.filter(|it| !it.is_spared && !it.dealings.serves_connection).count() as u64
+        for thread in threads.filter(|it| !it.is_spared && !it.dealings.serves_connection) {
+            survey.standing_threads += 1;
+            survey.standing_processes += u64::from(thread.id == thread.process);
+        }
     }
 }

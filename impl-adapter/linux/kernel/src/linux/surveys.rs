@@ -72,7 +72,7 @@ impl Kernel {
         }
         survey.listens = self.all_sockets().any(|(_, socket)| socket.is_listening());
         survey.busy_for = self.busy_time();
-        survey.standing_threads = self.count_standing_threads();
+        self.count_workers(&mut survey);
         survey.drops_stop_signal = self.drops_stop_signal();
         let connections = self.all_sockets().filter_map(|(_, socket)| socket.connection());
         survey

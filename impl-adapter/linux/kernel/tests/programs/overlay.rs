@@ -42,7 +42,7 @@ fn run_in_linux(folder: &Path, script: &str) -> Vec<String> {
     String::from_utf8(output.stdout).unwrap().lines().map(str::to_owned).collect()
 }
 
-/// What a crash leaves of a machine that has run a preparation and then a server.
+/// The remains after a crash of a machine that has run a preparation and then a server.
 fn survivors_of(folder: &Path, preparation: &str, server: &str) -> Survivors {
     const SECOND: u64 = 1_000_000_000;
     let mut machine = start(&[], Survivors::default());

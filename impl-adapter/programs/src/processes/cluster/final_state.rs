@@ -131,7 +131,7 @@ where
 
     fn is_rejected_by_judge(&self, operations: &[usize]) -> bool {
         let run = (self.record_so_far(), self.nodes.len() as u32);
-        self.asks_judge() && self.hosts.is_rejected_by_judge(self.workload, run, operations)
+        self.asks_judge() && self.hosts.is_rejected_by_judge(run, operations)
     }
 }
 

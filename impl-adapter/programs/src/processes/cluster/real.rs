@@ -221,13 +221,8 @@ impl Hosts for RealHosts {
         Ok(())
     }
 
-    fn is_rejected_by_judge(
-        &self,
-        workload: &ErasedWorkload,
-        run: RunSoFar<'_>,
-        operations: &[usize],
-    ) -> bool {
-        self.judge.as_ref().is_some_and(|judge| judge.rejects(workload, run, operations))
+    fn is_rejected_by_judge(&self, run: RunSoFar<'_>, operations: &[usize]) -> bool {
+        self.judge.as_ref().is_some_and(|judge| judge.rejects(run, operations))
     }
 
     fn note_listening(&mut self, node: NodeId, _: u16) {

@@ -161,12 +161,7 @@ impl Hosts for SimulatedHosts {
     }
 
     /// The judge runs outside of the simulation, and gets the simulator's record. No simulated time passes.
-    fn is_rejected_by_judge(
-        &self,
-        _: &ErasedWorkload,
-        _: RunSoFar<'_>,
-        operations: &[usize],
-    ) -> bool {
+    fn is_rejected_by_judge(&self, _: RunSoFar<'_>, operations: &[usize]) -> bool {
         Notice::AsksJudge(operations.to_vec()).send();
         self.rejections.as_ref().is_some_and(|answers| answers.recv() == Ok(true))
     }

@@ -11,7 +11,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// The events of a run.
-pub(in crate::processes) struct Events {
+pub(super) struct Events {
     /// A line for each.
     pub text: String,
     list: Vec<Event>,
@@ -144,9 +144,7 @@ impl Events {
     }
 
     /// The text of a run that goes on, as if it ended with its last event.
-    pub(in crate::processes) fn text_so_far<W: Workload>(
-        run: &Observation<'_, External<W>>,
-    ) -> String {
+    pub(super) fn text_so_far<W: Workload>(run: &Observation<'_, External<W>>) -> String {
         let drafts = sorted_drafts(run);
         let ended = drafts.last().map(|last| last.at).unwrap_or_default();
         Events::of_drafts(run, drafts, ended).text

@@ -650,7 +650,7 @@ impl SystemHarness {
             return;
         }
         if let Some(Findings { backups, .. }) = findings {
-            self.record_backups(trace, backups, (&moments, &archives));
+            self.record_backups(trace, backups, &moments, &archives);
         }
     }
 }

@@ -8,7 +8,7 @@ use super::{RunVerdict, Subject};
 use schism_core::fault::{Fault, FaultKind};
 use schism_core::node::{Node, Op};
 use schism_core::schedule::{Action, Schedule, Step};
-use schism_core::warning::{Warning, WarningKind, WarningLevel, WarningLevels, Weight};
+use schism_core::warning::{Warning, WarningKind, WarningLevel, WarningLevels, Weight, Workers};
 use schism_history::id::NodeId;
 use schism_history::time::Time;
 use schism_history::verdict::DENIED_WARNING;
@@ -27,10 +27,10 @@ const BUSY_WAITS: &[Duration] = &[Duration::from_secs(4), Duration::from_secs(60
 /// A node has closed the connections of work that has ended within this time.
 const CLOSING_TIME: Duration = Duration::from_secs(5);
 
-/// What a node does at the end of a run without steps.
+/// The work of a node at the end of a run without steps.
 #[derive(Clone, Copy)]
 pub(super) struct Activity {
-    threads: u64,
+    workers: Workers,
     /// Whether it keeps sending to other nodes.
     sends: bool,
 }
@@ -265,6 +265,7 @@ impl<N: Node> Subject<N> {
                 .min_by_key(|it| !it.is_like(suspect));
             let state = match suspect.kind {
                 WarningKind::Exception => self.lost_work(&longer, &trace, suspect),
+                kind if kind.is_leak() => Some("nothing frees the surplus".to_owned()),
                 _ => Some("that has not ended".to_owned()),
             };
             let Some((found, state)) = found.zip(state) else { return Outcome::Cleared };
@@ -289,32 +290,37 @@ impl<N: Node> Subject<N> {
         })
     }
 
-    /// Describes what the node of an error no longer does at the end of a run, although it does so without faults.
+    /// Describes what the node of an error no longer does at the end of a run, although it does so without steps.
     fn lost_work(
         &self,
         schedule: &Schedule<Op<N>>,
         trace: &Trace<N>,
         error: &Warning,
     ) -> Option<String> {
-        let (threads, remarks) = (&trace.remarks.standing_threads, &trace.remarks);
-        let own = *threads.get(&error.node)?;
+        let (workers, remarks) = (&trace.remarks.workers, &trace.remarks);
+        let count = |it: &Workers| if error.is_of_child { it.processes } else { it.threads };
+        let own = count(workers.get(&error.node)?);
         let all = self.usual_activity(schedule);
         let usual = all.get(&error.node)?;
         let calm_since = error.at.max(remarks.quiesced_at)? + CLOSING_TIME;
         let sends = |id: &NodeId| remarks.idle.last_sent(*id) > calm_since;
         // Another node may have taken over a role, so the whole cluster must do less too.
-        let cluster = || threads.keys().filter_map(|id| all.get(id));
-        let has_fewer_threads =
-            threads.values().sum::<u64>() < cluster().map(|it| it.threads).sum();
+        let cluster = || workers.keys().filter_map(|id| all.get(id));
+        let has_fewer_workers =
+            workers.values().map(count).sum::<u64>() < cluster().map(|it| count(&it.workers)).sum();
         let has_fewer_senders =
-            threads.keys().filter(|id| sends(id)).count() < cluster().filter(|it| it.sends).count();
-        if own < usual.threads && has_fewer_threads {
+            workers.keys().filter(|id| sends(id)).count() < cluster().filter(|it| it.sends).count();
+        let (noun, expected) =
+            (if error.is_of_child { "processes" } else { "threads" }, count(&usual.workers));
+        if own < expected && has_fewer_workers {
             Some(format!(
-                "its threads stay at {own}, whereas it has {} without faults",
-                usual.threads
+                "its {noun} stay at {own}, whereas it has {expected} in a run without steps"
             ))
         } else if usual.sends && !sends(&error.node) && has_fewer_senders {
-            Some("it sends nothing any more, whereas it keeps sending without faults".to_owned())
+            Some(
+                "it sends nothing any more, whereas it keeps sending in a run without steps"
+                    .to_owned(),
+            )
         } else {
             None
         }
@@ -336,10 +342,10 @@ impl<N: Node> Subject<N> {
         }
         let trace = self.execute(&quiet, self.fast_recording(), RunMode::Whole);
         let middle = trace.remarks.quiesced_at.unwrap_or(Time::ZERO) + idle / 2;
-        let of_node = |(id, threads): (&NodeId, &u64)| {
-            (*id, Activity { threads: *threads, sends: trace.remarks.idle.last_sent(*id) > middle })
+        let of_node = |(id, workers): (&NodeId, &Workers)| {
+            (*id, Activity { workers: *workers, sends: trace.remarks.idle.last_sent(*id) > middle })
         };
-        let activity: BTreeMap<_, _> = trace.remarks.standing_threads.iter().map(of_node).collect();
+        let activity: BTreeMap<_, _> = trace.remarks.workers.iter().map(of_node).collect();
         if !matches!(trace.end, End::Unreliable { .. }) {
             known().insert(key, activity.clone());
         }

@@ -2,7 +2,7 @@
 
 use super::{RunVerdict, Subject};
 use schism_core::node::Node;
-use schism_core::warning::{WarningKind, WarningLevel};
+use schism_core::warning::{Warning, WarningKind, WarningLevel};
 use schism_history::verdict::{BACKUP_LACKS_WRITE, Failure, Verdict, Violation};
 use schism_properties::judge::denied_warning::proven_violation;
 use schism_properties::judge::replication::first_refusal;
@@ -147,8 +147,26 @@ impl<N: Node> Subject<N> {
         let warnings = observation.remarks.into_iter().flat_map(|remarks| &remarks.warnings);
         let proofs = warnings
             .filter(move |it| levels.of(it.kind) == WarningLevel::Auto && levels.fails_at(it));
-        let has_target_file = has_programs(observation) && self.active_runner().watcher().is_some();
-        proofs.map(move |it| proven_violation(it, has_target_file, end))
+        proofs.map(move |it| proven_violation(it, &self.describe_acceptance(it), end))
+    }
+
+    /// How the user can accept a warning.
+    fn describe_acceptance(&self, warning: &Warning) -> String {
+        let kind = warning.kind;
+        let runner = self
+            .runner_choice()
+            .map_or_else(|| self.active_runner().watcher(), |it| it.simulated.watcher());
+        if runner.is_some() {
+            let narrower =
+                if warning.is_of_child { ", or list the process in `expected-exits`" } else { "" };
+            format!(
+                "add `warnings = {{ {kind} = \"warn\" }}` at the top of the target file{narrower}"
+            )
+        } else if self.policy().is_external && !self.is_test {
+            "add the comment `# known-failure REASON` to its saved file".to_owned()
+        } else {
+            format!("add `.warning(WarningKind::{kind:?}, WarningLevel::Warn)` to the check")
+        }
     }
 
     /// The kind of warning that a failure is about, if this check fails at its proof without having a property for it.

@@ -26,7 +26,8 @@ impl SystemHarness {
         &self,
         trace: &mut Trace<Server>,
         backups: Vec<CompleteBackup>,
-        (moments, archives): (&BTreeMap<u64, Moment>, &BTreeMap<usize, Arc<[u8]>>),
+        moments: &BTreeMap<u64, Moment>,
+        archives: &BTreeMap<usize, Arc<[u8]>>,
     ) {
         for backup in backups {
             if backup.reads.is_empty() && self.system.system.groups.len() > 1 {

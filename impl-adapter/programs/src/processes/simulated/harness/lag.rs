@@ -53,9 +53,11 @@ impl FinalTests {
 impl SystemHarness {
     /// Answers [`Notice::AsksJudge`](super::Notice::AsksJudge).
     pub(super) fn ask_judge(&self, run: &mut ServerRun<'_, '_>, operations: &[usize]) {
-        let is_rejected = self.system.judge.as_ref().is_some_and(|judge| {
-            judge.rejects(self.system.workload, (run.trace(), self.header.nodes), operations)
-        });
+        let is_rejected = self
+            .system
+            .judge
+            .as_ref()
+            .is_some_and(|judge| judge.rejects((run.trace(), self.header.nodes), operations));
         let answer = Input::Message(encode(&ToOperator::Judged { is_rejected }));
         self.state.borrow_mut().inputs.push(answer);
         run.wake_at(run.now());
