@@ -16,7 +16,7 @@ jobs:
     timeout-minutes: 120
     container:
       # The tests expect the servers of Debian 12, and .ci/api the rustdoc of this version.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # They create network namespaces and trace processes.
       options: --init --privileged --shm-size 2g
     steps:

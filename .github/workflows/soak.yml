@@ -17,7 +17,7 @@ jobs:
     timeout-minutes: 350
     # ci.yml explains the image and its options.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init --privileged --shm-size 2g
     steps:
       - uses: actions/checkout@v4

@@ -17,11 +17,12 @@ impl Durable {
         // After a crash there may be unsynced data. Make it durable before relying on it.
         io.disk().sync("all");
         let bytes = io.disk().get("all").unwrap_or_default();
-        let numbers: Vec<u64> = bytes
-            .chunks_exact(8)
-            .map(|bytes| bytes.iter().rev().fold(0, |n, byte| n << 8 | u64::from(*byte)))
-            .collect();
-        Store::new(Durable(numbers.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect(), false))
+        let numbers: Vec<u64> =
+            bytes.as_chunks().0.iter().copied().map(u64::from_le_bytes).collect();
+        Store::new(Durable(
+            numbers.as_chunks::<2>().0.iter().map(|pair| (pair[0], pair[1])).collect(),
+            false,
+        ))
     }
 }
 

@@ -20,7 +20,7 @@ impl Behaviour for Registers {
                 io.ok(id, None);
             }
             Event::Request { id, op: Get(key) } => {
-                let mut pairs = self.0.chunks_exact(2).rev();
+                let mut pairs = self.0.as_chunks::<2>().0.iter().rev();
                 let found = pairs.find(|pair| u64::from(pair[0]) == key);
                 io.ok(id, found.map(|pair| u64::from(pair[1])));
             }

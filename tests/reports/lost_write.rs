@@ -54,7 +54,7 @@ impl Topic {
             term: state[0],
             vote: (state[1] > 0).then_some(NodeId(state[1] as u32)),
             leads: false,
-            log: state[2..].chunks_exact(3).map(record).collect(),
+            log: state[2..].as_chunks::<3>().0.iter().map(|it| record(it)).collect(),
             votes: BTreeSet::new(),
             stored: BTreeMap::new(),
             pending: BTreeMap::new(),

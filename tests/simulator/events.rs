@@ -26,7 +26,8 @@ impl Gossip {
     pub(super) fn boot(io: &mut Io<Store>) -> Store {
         io.every(Duration::from_millis(10), 0);
         let log = io.disk().read("log");
-        let values = log.chunks_exact(2).map(|pair| (pair[0].into(), pair[1].into())).collect();
+        let values =
+            log.as_chunks::<2>().0.iter().map(|pair| (pair[0].into(), pair[1].into())).collect();
         Store::new(Gossip { id: io.id(), values, ticks: 0 })
     }
 

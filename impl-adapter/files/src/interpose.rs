@@ -20,6 +20,10 @@ macro_rules! interpose {
     ($(fn $name:ident($($argument:ident: $type:ty),* $(,)?) -> $result:ty $body:block)*) => {
         $(
             #[unsafe(no_mangle)]
+            #[allow(
+                invalid_runtime_symbol_definitions,
+                reason = "they must unwind, and Linux passes the optional mode of `open` like a fixed argument"
+            )]
             #[allow(unused_unsafe, reason = "some bodies are safe")]
             pub(in crate::interpose) unsafe extern "C-unwind" fn $name($($argument: $type),*) -> $result {
                 // SAFETY: the caller keeps the contract of the libc function with this name.

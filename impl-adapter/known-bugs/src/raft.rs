@@ -196,12 +196,7 @@ fn encode(id: RequestId, op: Op) -> Vec<u8> {
 
 /// `None` for the empty entry with which a leader begins its term.
 fn decode(data: &[u8]) -> Option<(u64, Op)> {
-    let mut numbers = data.chunks_exact(8).map(|bytes| {
-        bytes
-            .try_into()
-            .map(u64::from_le_bytes)
-            .expect("a chunk has as many bytes as it was cut to")
-    });
+    let mut numbers = data.as_chunks().0.iter().copied().map(u64::from_le_bytes);
     let (id, word) = (numbers.next()?, numbers.next()?);
     let (key, value) = (numbers.next()?, numbers.next()?);
     Some((id, if word == 1 { Put(key, value) } else { Get(key) }))

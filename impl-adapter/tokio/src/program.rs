@@ -77,7 +77,7 @@ impl Notice {
 }
 
 pub(crate) fn encode(message: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(message).expect("messages are plain data")
+    postcard::to_vec(message).expect("messages are plain data")
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> T {

@@ -394,7 +394,6 @@ impl Cli {
     }
 
     /// Runs the command with the arguments of this process.
-    #[must_use]
     pub fn main(mut self) -> ExitCode {
         self.is_process = true;
         let arguments: Vec<OsString> = std::env::args_os().collect();

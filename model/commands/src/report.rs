@@ -76,7 +76,7 @@ pub(crate) fn report(
 
 /// The default page, if its folder can be created.
 fn default_page(cli: &Cli) -> Option<&'static Path> {
-    let page = Some(Path::new(DEFAULT_PAGE)).filter(|_| cli.is_process)?;
+    let page = cli.is_process.then(|| Path::new(DEFAULT_PAGE))?;
     std::fs::create_dir_all(page.parent()?).ok().map(|()| page)
 }
 

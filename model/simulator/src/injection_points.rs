@@ -215,7 +215,7 @@ impl<N: Node> Simulator<'_, N> {
         (body, segment): (&N::Message, Segment),
         nth: u32,
     ) -> Option<(PointEffect, Seed)> {
-        let peer = Some(to).filter(|_| to.index() < self.processes.len());
+        let peer = (to.index() < self.processes.len()).then_some(to);
         let index = self.trace.remarks.injection_points.len();
         if segment.opens {
             return Some((PointEffect::Connection { to: peer? }, Seed(3)));

@@ -201,8 +201,8 @@ impl<T> Network<T> {
 
     /// The counts of each link that was used.
     pub(crate) fn counts(&self) -> Vec<LinkCount> {
-        let links = self.counts.chunks_exact(COUNTS).enumerate();
-        let count = |(link, counts): (usize, &[u32])| LinkCount {
+        let links = self.counts.as_chunks().0.iter().enumerate();
+        let count = |(link, counts): (usize, &[u32; COUNTS])| LinkCount {
             from: NodeId::from_index(link / self.nodes),
             to: NodeId::from_index(link % self.nodes),
             sent: counts[0].into(),

@@ -43,7 +43,7 @@ impl Log {
     pub(crate) fn open(file: &[u8]) -> Log {
         let padding = file.len().next_multiple_of(SIZE) - file.len();
         let mut log = Log { term: 0, vote: None, entries: Vec::new(), records: vec![0; padding] };
-        for record in file.chunks_exact(SIZE).filter_map(read) {
+        for record in file.as_chunks().0.iter().filter_map(read) {
             log.take_in(record);
         }
         log
@@ -140,10 +140,10 @@ fn write(file: &mut Vec<u8>, record: Record) {
     }
 }
 
-fn read(bytes: &[u8]) -> Option<Record> {
+fn read(bytes: &[u8; SIZE]) -> Option<Record> {
     let mut words = [0; WORDS];
-    for (word, bytes) in words.iter_mut().zip(bytes.chunks_exact(8)) {
-        *word = bytes.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte));
+    for (word, bytes) in words.iter_mut().zip(bytes.as_chunks().0) {
+        *word = u64::from_le_bytes(*bytes);
     }
     let [kind, term, a, key, value, sum] = words;
     let entry = |command| Some(Record::Entry { index: a, entry: Entry { term, command } });

@@ -138,6 +138,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 }
 
 impl Connection {
+    #[expect(clippy::result_large_err, reason = "openraft chooses the type")]
     async fn call<T, E>(&self, path: &str, request: &impl Serialize) -> Result<T, CallError<E>>
     where
         T: DeserializeOwned,

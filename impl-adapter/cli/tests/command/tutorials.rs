@@ -12,7 +12,7 @@ fn follow(topic: &str, setup: &str, failure_code: i32) {
     expect(&folder, "mkdir -p target/bin; ln -s /usr/bin/python3 target/bin", 0, "");
     expect(&folder, setup, 0, "");
     let page = expect(&folder, &format!("schism docs {topic}"), 0, "# Tutorial");
-    for pair in page.split("```").collect::<Vec<&str>>().chunks_exact(2) {
+    for pair in page.split("```").collect::<Vec<&str>>().as_chunks::<2>().0 {
         // The last code span before a block names its file.
         let file = pair[0].rsplit('`').nth(1).unwrap_or_default();
         match pair[1].split_once('\n').expect("a block names its language") {

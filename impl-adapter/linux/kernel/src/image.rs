@@ -113,7 +113,7 @@ impl ImageRoot {
     /// # Errors
     /// The file cannot be written.
     pub fn write_listing(&self, number: u64, listing: &Listing) -> io::Result<()> {
-        std::fs::write(self.content(number), postcard::to_allocvec(listing).map_err(Error::other)?)
+        std::fs::write(self.content(number), postcard::to_vec(listing).map_err(Error::other)?)
     }
 
     /// Stores the attributes of the root directory.

@@ -49,7 +49,7 @@ pub(crate) fn read_names(logs: &[StoredLog<'_>]) -> (Disk, Vec<NameRecord>) {
                 start = end;
             }
         } else if without_life(name) == STATES {
-            for (index, entry) in bytes.chunks_exact(ENTRY_SIZE).enumerate() {
+            for (index, entry) in bytes.as_chunks::<ENTRY_SIZE>().0.iter().enumerate() {
                 let Some((number, [state])) = entry.split_first_chunk() else { continue };
                 let state = SavedBy(*state);
                 // The node may have gone down before the sync, or the disk may have ignored it.

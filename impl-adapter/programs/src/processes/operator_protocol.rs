@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::time::Duration;
 
 pub(in crate::processes) fn encode(message: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(message).expect("messages are plain data")
+    postcard::to_vec(message).expect("messages are plain data")
 }
 
 pub(in crate::processes) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> T {

@@ -547,7 +547,7 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
             })
         };
         let whole = base_of_length(long.steps.len());
-        self.runs.acknowledged.extend(Some(whole).filter(|_| !points.is_empty()));
+        self.runs.acknowledged.extend((!points.is_empty()).then_some(whole));
         for (kind, point) in points {
             let length = times.partition_point(|it| *it < point.seen.at);
             let began = length.checked_sub(1).map_or(point.began, |last| times[last]);

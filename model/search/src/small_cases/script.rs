@@ -351,7 +351,7 @@ impl<'a, Op: Clone> Script<'a, Op> {
         }
         // A session guarantee concerns only the client that has written.
         for (read, client, to) in std::mem::take(&mut self.own_reads) {
-            self.send(Some(&read).filter(|_| fault.span != Span::Brief), client, to);
+            self.send((fault.span != Span::Brief).then_some(&read), client, to);
         }
         let others = self.other_servers(&fault.victim);
         // The write would hide what the fault has lost.
@@ -364,8 +364,8 @@ impl<'a, Op: Clone> Script<'a, Op> {
             let write = self.conflicts.next();
             self.send_and_await(write, 1, to);
         }
-        let affected = Some(self.as_affected(&fault.victim))
-            .filter(|_| self.cluster.serves(&fault.victim) && !fault.is_down());
+        let affected = (self.cluster.serves(&fault.victim) && !fault.is_down())
+            .then_some(self.as_affected(&fault.victim));
         let rest = self.cluster.servers().map(Target::Node).filter(|it| *it != fault.victim);
         let readers = if self.cluster.focus.routing == Routing::MainRole { 1 } else { READERS_MAX };
         for (client, to) in (1..).zip(self.fan_out(affected.into_iter().chain(rest).take(readers)))

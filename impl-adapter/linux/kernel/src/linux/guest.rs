@@ -20,7 +20,7 @@ const MESSAGE: u32 = 4;
 
 /// Adds an output to the current event.
 pub fn emit(output: &Output) {
-    guest::send(OUTPUT, &postcard::to_allocvec(output).expect("outputs are plain data"));
+    guest::send(OUTPUT, &postcard::to_vec(output).expect("outputs are plain data"));
 }
 
 /// Adds an [`Output::Message`] to the current event. It does not allocate.

@@ -179,7 +179,7 @@ enum Reply {
 }
 
 pub(super) fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
-    postcard::to_allocvec(value).map_err(io::Error::other)
+    postcard::to_vec(value).map_err(io::Error::other)
 }
 
 /// The real files of a machine, which are removed on drop.
@@ -518,7 +518,7 @@ impl<R: Read, W: Write> Channel<R, W> {
     fn add(&mut self, value: &impl Serialize) -> io::Result<()> {
         let start = self.buffer.len() + 8;
         self.buffer.resize(start, 0);
-        postcard::to_io(value, &mut self.buffer).map_err(io::Error::other)?;
+        postcard::to_extend(value, &mut self.buffer).map_err(io::Error::other)?;
         let length = self.buffer.len() - start;
         self.buffer[start - 8..start].copy_from_slice(&length.to_ne_bytes());
         Ok(())

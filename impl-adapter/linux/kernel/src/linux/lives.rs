@@ -94,7 +94,7 @@ impl Record {
     }
 
     pub(super) fn push(&mut self, request: &[u8], step: &Step) -> io::Result<()> {
-        let size = postcard::experimental::serialized_size(step).map_err(io::Error::other)?;
+        let size = postcard::serialized_size(step).map_err(io::Error::other)?;
         let size = request.len() + size;
         let last = self.chunks.last_mut().and_then(Arc::get_mut);
         if last.is_none_or(|last| last.capacity() - last.len() < size) {
@@ -105,7 +105,7 @@ impl Record {
         let bytes = Arc::make_mut(&mut self.chunks[chunk]);
         let start = bytes.len();
         bytes.extend_from_slice(request);
-        postcard::to_io(step, &mut *bytes).map_err(io::Error::other)?;
+        postcard::to_extend(step, bytes).map_err(io::Error::other)?;
         let end = bytes.len().try_into().map_err(io::Error::other)?;
         let middle = (start + request.len()) as u32;
         self.entries.push(Entry { chunk: chunk as u32, start: start as u32, middle, end });

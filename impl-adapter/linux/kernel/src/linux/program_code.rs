@@ -77,7 +77,9 @@ impl ProgramCode {
         let sections = Sections::of(&executable.file);
         let (entries, texts) = (sections.data(".dynamic")?, sections.data(".dynstr")?);
         let mut needed = NeededLibraries::default();
-        for [tag, value] in entries.chunks_exact(16).filter_map(from_bytes::<[u64; 2]>) {
+        for [tag, value] in
+            entries.as_chunks::<16>().0.iter().filter_map(|it| from_bytes::<[u64; 2]>(it))
+        {
             let text = || {
                 let text = std::ffi::CStr::from_bytes_until_nul(texts.get(value as usize..)?);
                 text.ok()?.to_str().ok()

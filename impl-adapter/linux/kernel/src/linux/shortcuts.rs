@@ -140,7 +140,7 @@ impl Kernel {
         let areas = self.space.layout.stub_areas();
         let area = areas.iter().position(|area| area.abs_diff(after.address()) < 0x7000_0000)?;
         let offset = self.space.shortcuts.stubs[area] * STUB_SIZE;
-        let stub = Some(areas[area] + offset).filter(|_| offset < STUBS_SIZE)?;
+        let stub = (offset < STUBS_SIZE).then_some(areas[area] + offset)?;
         self.space.shortcuts.stubs[area] += 1;
         self.write_code(Pointer::new(stub), &[moved, &jump_to_kernel(after)].concat()).ok()?;
         let site = start.at(before.len() - moved.len());

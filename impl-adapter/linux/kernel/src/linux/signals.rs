@@ -187,7 +187,7 @@ impl ProcessSignals {
 
     /// After `execve`, only ignored signals keep their actions.
     pub(super) fn reset_handlers(&mut self) {
-        for action in self.actions.iter_mut() {
+        for action in &mut *self.actions {
             *action = Action { handler: action.is_ignore().into(), ..Plain::ZERO };
         }
     }
@@ -272,7 +272,7 @@ impl Kernel {
         let is_blocked = |thread: &Thread| thread.signals.mask & bit(signal) != 0;
         let candidates = self.threads.of(id).filter(|it| thread.is_none_or(|id| id == it.id));
         let Some(taker) = candidates.min_by_key(|thread| is_blocked(thread)) else { return };
-        let effect = Some(process.signals.effect(signal)).filter(|_| !is_blocked(taker));
+        let effect = (!is_blocked(taker)).then(|| process.signals.effect(signal));
         match effect {
             Some(Effect::Nothing) => {}
             Some(Effect::Stop) => self.set_stopped(id, Change::Stopped(signal)),

@@ -57,7 +57,7 @@ impl Sections<'_> {
         // `section_by_name` would make a system call for each name.
         let names = headers.get(file.shstrndx(ENDIAN, &self.0).ok()? as usize)?;
         let names = names.data(ENDIAN, &self.0).ok()?;
-        let names = StringTable::new(names, 0, names.len() as u64);
+        let names = StringTable::<&[u8]>::new(names);
         headers.iter().find(|header| header.name(ENDIAN, names) == Ok(name.as_bytes()))
     }
 
@@ -96,7 +96,7 @@ impl Sections<'_> {
         let mut found = Vec::new();
         for (table, names) in [(".dynsym", ".dynstr"), (".symtab", ".strtab")] {
             let Some((table, names)) = self.data(table).zip(self.data(names)) else { continue };
-            let names = StringTable::new(names, 0, names.len() as u64);
+            let names = StringTable::<&[u8]>::new(names);
             for symbol in object::slice_from_all_bytes::<Sym64<ENDIAN>>(table).unwrap_or_default() {
                 let start = symbol.st_value(ENDIAN);
                 let addresses = start..start.saturating_add(symbol.st_size(ENDIAN));

@@ -8,7 +8,7 @@ use super::processes::Id;
 use super::symbols::{Sections, name_calls};
 use crate::stack::{Call, Frame, Stack, crash_signal_name};
 use framehop::x86_64::{CacheX86_64, UnwindRegsX86_64, UnwinderX86_64};
-use framehop::{ExplicitModuleSectionInfo, FrameAddress, Module, Unwinder};
+use framehop::{ExplicitModuleSectionInfo, FrameAddress, Module};
 use schism_linux_trap::{PAGE, Pointer, Registers};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -101,30 +101,32 @@ impl Kernel {
             let region = self.space_of(process).region_at(Pointer::new(address)).cloned();
             let mut call = Call::Named(Frame::default());
             let is_in_vdso = address / PAGE == self.space_of(process).layout.vdso() / PAGE;
-            let caller = match region
-                .filter(|it| it.protection & libc::PROT_EXEC != 0 && !is_in_vdso)
-            {
-                None if place.is_return_address() => break,
-                // The thread has called an invalid pointer, or a function of the vDSO, which pushes nothing.
-                None => read(registers.sp()).ok().inspect(|_| registers.set_sp(registers.sp() + 8)),
-                Some(region) => {
-                    let path = real_paths.entry(region.pages.start()).or_insert_with(|| {
-                        let path = self.real_path_of(&region.source.as_ref()?.path)?;
-                        unwinder.add_module(read_module(&region, &path, address)?);
-                        Some(path)
-                    });
-                    if let (Some(path), Some(source)) = (path.clone(), &region.source) {
-                        let offset = region.offset + (address - region.pages.start());
-                        call = Call::InFile { module: source.file_name(), path, offset };
-                    }
-                    unwinder
-                        .unwind_frame(place, &mut registers, &mut cache, &mut read)
+            let caller =
+                match region.filter(|it| it.protection & libc::PROT_EXEC != 0 && !is_in_vdso) {
+                    None if place.is_return_address() => break,
+                    // The thread has called an invalid pointer, or a function of the vDSO, which pushes nothing.
+                    None => read(registers.sp())
                         .ok()
-                        .flatten()
-                }
-            };
+                        .inspect(|_| registers.set_sp(registers.sp() + 8))
+                        .and_then(FrameAddress::from_return_address),
+                    Some(region) => {
+                        let path = real_paths.entry(region.pages.start()).or_insert_with(|| {
+                            let path = self.real_path_of(&region.source.as_ref()?.path)?;
+                            unwinder.add_module(read_module(&region, &path, address)?);
+                            Some(path)
+                        });
+                        if let (Some(path), Some(source)) = (path.clone(), &region.source) {
+                            let offset = region.offset + (address - region.pages.start());
+                            call = Call::InFile { module: source.file_name(), path, offset };
+                        }
+                        unwinder
+                            .unwind_frame(place, &mut registers, &mut cache, &mut read)
+                            .ok()
+                            .flatten()
+                    }
+                };
             unwound.calls.extend((!is_in_vdso).then_some(call));
-            let Some(caller) = caller.and_then(FrameAddress::from_return_address) else { break };
+            let Some(caller) = caller else { break };
             place = caller;
         }
         unwound

@@ -21,7 +21,7 @@ fn feed(machine: &mut Machine, script: &str, input: fn(Vec<u8>) -> Input) -> Vec
     let mut outputs = Vec::new();
     for (second, byte) in (0..).zip(script.bytes()) {
         let mut inputs = vec![input(vec![byte])];
-        let mut due = Some(second * 1_000_000_000).filter(|_| byte != b'|');
+        let mut due = (byte != b'|').then_some(second * 1_000_000_000);
         if byte == b'|' {
             machine.mark();
         }

@@ -50,7 +50,7 @@ pub(super) fn may_change_files(
     mappings.retain(|mapping| {
         mapping.path == "anon_inode:[io_uring]" && ENTRY_OFFSETS.contains(&mapping.offset)
     });
-    let may_change = |entry: &[u8]| match reach(entry[0]) {
+    let may_change = |entry: &[u8; ENTRY_SIZE]| match reach(entry[0]) {
         Reach::Nothing => false,
         Reach::Descriptor => {
             let fd = c_int::from_ne_bytes([entry[4], entry[5], entry[6], entry[7]]);
@@ -60,7 +60,7 @@ pub(super) fn may_change_files(
     };
     for mapping in &mappings {
         let Some(entries) = caller.read_whole(&mapping.addresses)? else { return Ok(true) };
-        if entries.chunks_exact(ENTRY_SIZE).any(may_change) {
+        if entries.as_chunks().0.iter().any(may_change) {
             return Ok(true);
         }
     }

@@ -102,7 +102,7 @@ where
 
     fn session_key(&self, client: ClientId, node: NodeId) -> SessionKey {
         let reaches_all = self.system.client.command().is_some_and(|command| !command.names_node());
-        (client, Some(node).filter(|_| !reaches_all))
+        (client, (!reaches_all).then_some(node))
     }
 
     /// See [`Backend::client_start`].

@@ -183,7 +183,7 @@ impl Writer {
     /// Writes new keys, one after the other. After a write that failed, the next node has its turn.
     async fn write(self, number: u32, started_at: Instant) {
         let (mut turn, mut current) = (number as usize, None);
-        for key in (u64::from(number) + 1) * KEYS.. {
+        for key in (u64::from(number) + 1) * KEYS..u64::MAX {
             let (node, connection) = match current.take() {
                 Some(current) => current,
                 None => (self.next_server(&mut turn).await, None),

@@ -127,7 +127,7 @@ async fn no_more_than_its_bandwidth_passes_a_narrow_way_and_no_less() {
         let mut bytes = 0;
         for (number, at) in got {
             bytes += lengths[number] as u64;
-            let takes = Duration::from_nanos(bytes * 1_000_000_000 / rate.get()) + LATENCY;
+            let takes = Duration::from_nanos(bytes * 1_000_000_000 / rate) + LATENCY;
             // Timers are rounded up to 1 ms, and each frame waits for two.
             let latest = takes + Duration::from_millis(2);
             assert!(takes <= at + Duration::from_nanos(50) && at <= latest, "draw {seed}: {at:?}");
