@@ -7,7 +7,6 @@ use std::fs::{self, File};
 use std::io::{Error, Result, Write};
 use std::process::Command;
 use std::thread::JoinHandle;
-use std::time::Instant;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -134,9 +133,8 @@ fn misbehave(replica: &Replica) -> Result<()> {
         run("exec 2>>errors.log; echo checksum mismatch in segment 7 >&2")?;
     }
     if replica.has_after_restart(Switch::Spins) {
-        let began = Instant::now();
-        std::thread::spawn(move || {
-            while began.elapsed().as_secs() < 3 {
+        std::thread::spawn(|| {
+            loop {
                 std::thread::yield_now();
             }
         });

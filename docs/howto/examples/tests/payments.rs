@@ -139,6 +139,8 @@ fn shops(mistake: Mistake) -> Check<WithDependency<Shop, Counter>> {
         .linearizable()
         // A second begins with a full quota, and a new one becomes available during it.
         .within(Metric::Gauge("calls"), 2 * u64::from(CALLS_PER_SECOND))
+        // The breaker starts from the real clock, and `step` then sets it to the virtual time.
+        .allow_escape(schism::Escape::Clock)
         .operations(4..=20)
         .seed(1)
 }

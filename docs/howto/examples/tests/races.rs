@@ -292,7 +292,7 @@ fn starvation() {
     assert_caught(
         starve::<true>(),
         starve::<false>,
-        "91023001904041942489a22489a24489244949922401",
+        "9102330180408914494912458aa22849a2284a2209922400",
         "the writer starves",
     );
 }
@@ -377,7 +377,7 @@ fn semaphore() {
     assert_caught(
         take_turns::<true>(),
         take_turns::<false>,
-        "91022ad5eeb4bee5a39ca28b01002008944449a24492a2284a02499204",
+        "91022683c9bcf7ad8cf4a8db01000041922851a4448aa44491940400",
         "take",
     );
 }
@@ -471,7 +471,7 @@ fn channel() {
     assert_caught(
         send::<true>(),
         send::<false>,
-        "91024183c9bcf7ad8cf4a8db0100000000000000489112294a14490924499224000000000000",
+        "9102249c8df3f3e5b1a0f4220000008020929444902409000000",
         "dequeue",
     );
 }
@@ -535,7 +535,7 @@ fn work_stealing() {
     assert_caught(
         steal::<true>(),
         steal::<false>,
-        "91022f0190404124494aa24851942489922449020000",
+        "91021bb69df0aaa8d8c6fd30004849a228929224090000",
         "pop",
     );
 }

@@ -8,12 +8,11 @@ use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
-/// The shared library. Cargo builds it into the folder of this test.
+/// The shared library. Cargo puts its folder on the search path of this test.
 fn library() -> PathBuf {
-    let test = std::env::current_exe().expect("it is running");
-    let library = test.with_file_name("libschism_files_preload.so");
-    assert!(library.exists(), "{} was not built", library.display());
-    library
+    let folders = std::env::var_os("LD_LIBRARY_PATH").expect("Cargo sets it");
+    let mut files = std::env::split_paths(&folders).map(|it| it.join("libschism_files_preload.so"));
+    files.find(|file| file.exists()).expect("it was built")
 }
 
 /// A program's folder, and the journal beside it.

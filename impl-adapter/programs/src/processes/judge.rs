@@ -305,20 +305,25 @@ impl<W: Workload> Property<External<W>> for Judge {
     }
 
     fn judge(&self, observation: &Observation<'_, External<W>>) -> Verdict {
-        if let Some(events) = Events::before_rewrites(observation) {
-            match self.decide(&events) {
-                Ok(Decision::Pass(_)) => {}
-                Ok(Decision::Fail(message)) => {
-                    return Verdict::Fail(self.violation(&message, &events));
-                }
-                Err(cause) => return Verdict::Unknown(self.explain(cause)),
-            }
-        }
-        let events = Events::of(observation);
-        match self.decide(&events) {
+        let verdict = |events: &Events| match self.decide(events) {
             Ok(Decision::Pass(_)) => Verdict::Pass,
-            Ok(Decision::Fail(message)) => Verdict::Fail(self.violation(&message, &events)),
+            Ok(Decision::Fail(message)) => Verdict::Fail(self.violation(&message, events)),
             Err(cause) => Verdict::Unknown(self.explain(cause)),
+        };
+        let parts =
+            Events::before_rewrites(observation).into_iter().chain([Events::of(observation)]);
+        if let Some(found) = parts.map(|it| verdict(&it)).find(|it| !matches!(it, Verdict::Pass)) {
+            return found;
+        }
+        let Some([with_reads, without]) = Events::before_probe(observation) else {
+            return Verdict::Pass;
+        };
+        match verdict(&with_reads) {
+            // A judge may reject each run that ends so early, whatever the reads return.
+            Verdict::Fail(found) if matches!(verdict(&without), Verdict::Fail(it) if it.failure == found.failure) => {
+                Verdict::Pass
+            }
+            verdict => verdict,
         }
     }
 

@@ -147,8 +147,10 @@ const IDLE_AFTER_RESTART: Row = Row {
 };
 const PROCESS: Row = Row { impossible: &[Way::Node, Way::Cluster], ..PLAIN };
 
-/// Real time repeats no run, and the first process of a container need not handle the signal.
-const KILLED: &[(Way, &str)] = &[(Way::RealTime, "forced-stop"), (Way::Container, "forced-stop")];
+/// Real time repeats no run, so it cannot tell this from a slow shutdown.
+const KILLED: &[(Way, &str)] = &[(Way::RealTime, "forced-stop")];
+/// The tokio service claims to survive panics, and real time cannot tell whether the restart is to blame.
+const PANICS: &[(Way, &str)] = &[(Way::Tokio, "lost its index"), (Way::RealTime, "lost its index")];
 const RESTARTED_PROCESS: Row =
     Row { steps: "c0 -> n1 put k1 1; crash n3; restart n3; @+4s c0 -> n1 get k1", ..PROCESS };
 const FOLLOWER_POWER_LOSS: Row = Row {
@@ -327,19 +329,20 @@ rows! {
     child_crash: "a child process crashes", [ChildCrashes],
         Row { unchecked: &[(Way::RealTime, "child process")], ..PROCESS } => Failure("SIGSEGV");
     sanitizer: "a sanitizer reports an error", [SanitizerReports], PROCESS => Failure("integer overflow");
-    thread_panic: "a background thread panics", [ThreadPanics], PROCESS => Failure("lost its index");
+    thread_panic: "a background thread panics", [ThreadPanics],
+        Row { unchecked: PANICS, ..PROCESS } => Failure("lost its index");
     fatal_line: "a log line that is declared fatal", [LogsCorruption], PROCESS => Failure("in segment 7");
     redirected_fatal_line: "such a line in a redirected log", [LogsCorruptionToFile],
         Row { unchecked: &[(Way::RealTime, "fatal-log")], ..PROCESS } => Failure("in segment 7");
     forced_stop: "a shutdown never ends", [IgnoresStop],
-        Row { impossible: PROCESS.impossible, unchecked: KILLED, settle_seconds: 15, ..STOP } => Failure("forced-stop");
+        Row { impossible: PROCESS.impossible, unchecked: KILLED, settle_seconds: 15, ..STOP } => Failure("does not finish its shutdown");
     hidden_crash: "a supervisor hides a crash (denied)", [CrashesOnce],
         Row { denies: Some(WarningKind::HiddenCrash), settle_seconds: 15, ..RESTARTED_PROCESS } => CRASH;
     busy_loop: "a busy loop", [Spins],
-        Row { unchecked: &[(Way::RealTime, "busy loops")], ..RESTARTED_PROCESS } => Failure("busy-loop");
+        Row { unchecked: &[(Way::RealTime, "busy loops")], ..RESTARTED_PROCESS } => Failure("does not stop spinning");
     deadlock: "background threads deadlock", [Deadlocks],
         Row { unchecked: &[(Way::RealTime, "deadlock")], ..RESTARTED_PROCESS } => Failure("deadlock");
-    half_open: "a thread waits for a peer that has lost power", [WaitsForever], FOLLOWER_POWER_LOSS => Failure("half-open");
+    half_open: "a thread waits for a peer that has lost power", [WaitsForever], FOLLOWER_POWER_LOSS => Failure("dead connection");
     leak: "each pause leaks a descriptor (denied)", [LeaksDescriptors], REPEATED_PAUSE => Failure("descriptor");
     flood: "traffic stays high after healing (denied)", [Floods], IDLE_AFTER_RESTART => Failure("traffic");
 }

@@ -155,19 +155,35 @@ impl Events {
     pub(super) fn before_rewrites<W: Workload>(
         run: &Observation<'_, External<W>>,
     ) -> Option<Events> {
-        let (earlier, later) = run.history.operations.split_at(run.history.rewrites_start());
-        let first = later.first()?;
+        let start = run.history.rewrites_start();
+        let first = run.history.operations.get(start)?;
         let is_own =
             matches!(W::to_request(&first.op), crate::processes::workload::ClientOp::Own(_));
         // Any other write belongs to a drain.
-        (is_own || !W::write_again(&first.op, 0).is_empty()).then(|| {
-            let mut drafts = sorted_drafts(run);
-            drafts.retain(|it| {
-                it.operation.map_or(it.at < first.invoked, |index| index < earlier.len())
-            });
-            let ended = drafts.last().map_or(first.invoked, |last| last.at);
-            Events::of_drafts(run, drafts, ended)
-        })
+        (is_own || !W::write_again(&first.op, 0).is_empty()).then(|| Events::before(run, start))
+    }
+
+    /// The run before its probe write, which may overwrite what the final reads before it have shown: first with these
+    /// reads, and then without. `None` unless the last round of them was served.
+    pub(super) fn before_probe<W: Workload>(
+        run: &Observation<'_, External<W>>,
+    ) -> Option<[Events; 2]> {
+        let (all, superseded) = (&run.history.operations, run.superseded_reads());
+        let first = all.iter().position(Operation::is_probe)?;
+        let probe = all.iter().position(|it| it.is_probe() && !W::is_read(&it.op))?;
+        let last_round = || (first..probe).filter(|it| !superseded[*it]).map(|it| &all[it].outcome);
+        let is_served = last_round().any(|it| matches!(it, Outcome::Ok(_)))
+            && !last_round().any(|it| matches!(it, Outcome::Unknown));
+        is_served.then(|| [probe, first].map(|length| Events::before(run, length)))
+    }
+
+    /// The run until the operation with this index was sent.
+    fn before<W: Workload>(run: &Observation<'_, External<W>>, index: usize) -> Events {
+        let sent = run.history.operations[index].invoked;
+        let mut drafts = sorted_drafts(run);
+        drafts.retain(|it| it.operation.map_or(it.at < sent, |earlier| earlier < index));
+        let ended = drafts.last().map_or(sent, |last| last.at);
+        Events::of_drafts(run, drafts, ended)
     }
 
     fn of_drafts<W: Workload>(

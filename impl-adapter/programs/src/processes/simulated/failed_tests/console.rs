@@ -99,7 +99,7 @@ pub(super) fn read(output: &str) -> Console {
 fn sections(output: &str) -> Vec<(Option<&str>, &str)> {
     static HEADING: LazyLock<Regex> = LazyLock::new(|| {
         pattern(concat!(
-            r"(?m)^ *(?:Running .*deps/(\w+)-[0-9a-f]{16}\)?",
+            r"(?m)^ *(?:Running .*/(\w+)-[0-9a-f]{16}\)?",
             r"|FAIL +(?:\./)?(\S+\.[cm]?[jt]sx?)(?: \([0-9.]+ m?s\))?|Doc-tests \S+|Test Suites: .*)$"
         ))
     });

@@ -81,6 +81,10 @@ fn different_tests_have_different_names() {
         ("--- FAIL: TestA (0s)\n--- FAIL: TestA (0s)", &namesakes),
         (&(cargo("bank") + &cargo("shop")), "bank > pays, shop > pays"),
         (
+            &(cargo("bank") + &cargo("shop")).replace("deps", "build/a/0123456789abcdef/out"),
+            "bank > pays, shop > pays",
+        ),
+        (
             "FAIL a.test.js\n● pays\nFAIL b.test.js (5.1 s)\n● pays",
             "a.test.js > pays, b.test.js > pays",
         ),
