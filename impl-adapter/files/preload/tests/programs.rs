@@ -8,11 +8,16 @@ use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
-/// The shared library. Cargo puts its folder on the search path of this test.
+/// The latest build of the shared library. Cargo gives it a folder `HASH/out` beside that of this test.
 fn library() -> PathBuf {
-    let folders = std::env::var_os("LD_LIBRARY_PATH").expect("Cargo sets it");
-    let mut files = std::env::split_paths(&folders).map(|it| it.join("libschism_files_preload.so"));
-    files.find(|file| file.exists()).expect("it was built")
+    let test = std::env::current_exe().expect("it is running");
+    let units = fs::read_dir(test.ancestors().nth(3).expect("it is in the folder of its package"));
+    let files = units
+        .expect("it can be listed")
+        .flatten()
+        .map(|it| it.path().join("out/libschism_files_preload.so"));
+    let built = files.filter_map(|file| Some((file.metadata().ok()?.modified().ok()?, file)));
+    built.max().expect("it was built").1
 }
 
 /// A program's folder, and the journal beside it.

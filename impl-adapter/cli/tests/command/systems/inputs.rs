@@ -205,6 +205,7 @@ fn a_short_read_is_found_and_named_but_a_first_write_arrives_whole() {
     let check = |server: &str, client: &str| {
         let system = System::new(&format!(
             "nodes = 1\noperations = ['take']\npromise = 'recovers'\nsurvives = 'nothing'
+            warnings.weak-checks = 'allow'
             start = 'python3 -S {{here}}/tickets.py {server} {{port}}'
             client = 'python3 -S {{here}}/tickets.py client {client}'"
         ));
