@@ -160,7 +160,8 @@ impl Topology {
             judge: file.judge_command(of_clients).unwrap_or_default(),
             survives: errors.check(file.claim(time)).unwrap_or(Nemesis::NONE),
             availability: errors.or_default(file.availability()),
-            warning_levels: errors.or_default(super::warnings::warning_levels(&file.warnings)),
+            warning_levels: errors
+                .or_default(super::warnings::warning_levels(&file.warnings, promise)),
             writers: file.writers,
             membership: errors.or_default(file.membership()),
             skipped_clauses: errors.or_default(file.skipped_clauses()),

@@ -1,5 +1,6 @@
 //! Reads the key `warnings`.
 
+use super::Promise;
 use super::errors::{KeyErrors, invalid};
 use schism::warning::{WarningKind, WarningLevel};
 use std::collections::BTreeMap;
@@ -10,6 +11,7 @@ const ALL: &str = "all";
 /// The level of each kind. The table of keys has checked the words for the levels.
 pub(super) fn warning_levels(
     entries: &BTreeMap<String, String>,
+    promise: Option<Promise>,
 ) -> Result<Vec<(WarningKind, WarningLevel)>, KeyErrors> {
     for name in entries.keys().filter(|name| *name != ALL) {
         name.parse::<WarningKind>()
@@ -20,6 +22,10 @@ pub(super) fn warning_levels(
         Some("allow") => WarningLevel::Allow,
         Some("warn") => WarningLevel::Warn,
         Some("deny") => WarningLevel::Deny,
+        // The total of a bank is the same after all transfers are lost, but its check can still fail.
+        _ if kind == WarningKind::WeakChecks && matches!(promise, Some(Promise::Invariants)) => {
+            WarningLevel::Warn
+        }
         _ => WarningLevel::Auto,
     };
     Ok(WarningKind::ALL.iter().map(|kind| (*kind, level(*kind))).collect())

@@ -56,3 +56,28 @@ fn an_exception_fails_unless_a_connection_has_raised_it() {
     replay(["peer", "unprovoked"], 1, "KeyError: 'session'");
     replay(["strict-peer", "supervised-thread"], 0, "exception: peer has an uncaught exception");
 }
+
+/// Stores only numbers. It also fails at each write of 7.
+const NUMBERS: &str = "import http.server
+data = {}
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200), self.end_headers(), self.wfile.write(data.get(self.path, b''))
+    def do_PUT(self):
+        value = int(self.rfile.read(int(self.headers['Content-Length'])))
+        assert value != 7
+        data[self.path] = b'%d' % value
+        self.send_response(200), self.end_headers()
+http.server.ThreadingHTTPServer(('', 80), Handler).serve_forever()";
+
+#[test]
+#[ignore = "needs /usr/bin/python3"]
+fn a_handler_may_fail_at_a_padded_value_but_not_at_a_plain_one() {
+    let keys = "version = 6\nnodes = 1\nport = 80\nclient = 'http /{key}'\npromise = 'linearizable'
+        start = '/usr/bin/python3 {here}/node.py'";
+    let target = Target::new(keys, &[]);
+    target.write("node.py", NUMBERS);
+    let padded = "@0ms pad values to 50B; @0ms c0 -> n1 put k1 1; @1s pad values to 0B";
+    target.replay(&format!("nodes 1 quiet; @0ms c1 -> n1 put k2 2; {padded}"), 0, "ValueError");
+    target.replay("nodes 1 quiet; @0ms c0 -> n1 put k1 7", 1, "AssertionError");
+}

@@ -61,11 +61,15 @@ const fn fault_kind<O>(step: &Step<O>) -> Option<FaultKind> {
     }
 }
 
+/// Whether a step can excuse an error. A system that stores only numbers may reject a padded value in any way.
+const fn provokes<O>(step: &Step<O>) -> bool {
+    fault_kind(step).is_some() || matches!(step.action, Action::Fault(Fault::PadValues { .. }))
+}
+
 /// Whether a fault can have caused this warning.
 fn follows_fault<N: Node>(warning: &Warning, schedule: &Schedule<Op<N>>, trace: &Trace<N>) -> bool {
     let is_earlier = |at: Time| warning.at.is_none_or(|noticed| at <= noticed);
-    let mut faults =
-        schedule.steps.iter().zip(&trace.steps).filter(|it| fault_kind(it.0).is_some());
+    let mut faults = schedule.steps.iter().zip(&trace.steps).filter(|it| provokes(it.0));
     schedule.noise.is_some()
         || faults.any(|(_, record)| record.ran_at.is_some_and(|at| is_earlier(at.time)))
 }
@@ -212,7 +216,7 @@ impl<N: Node> Subject<N> {
     }
 
     fn try_without_faults(&self, schedule: &Schedule<Op<N>>, suspect: &Warning) -> Outcome<N> {
-        let kept: Vec<bool> = schedule.steps.iter().map(|it| fault_kind(it).is_none()).collect();
+        let kept: Vec<bool> = schedule.steps.iter().map(|it| !provokes(it)).collect();
         let calm = Schedule { noise: None, ..schedule.filter_steps(&kept) };
         let trace = self.execute(&calm, self.fast_recording(), RunMode::Whole);
         let is_same = |it: &Warning| it.is_like(suspect) && it.weight >= Weight::NeedsFault;
