@@ -5,6 +5,7 @@ use super::errors::table_of;
 use super::keys::{SystemKeys, UNQUOTED_VERSION};
 use super::search_order::path_variable;
 use super::topology::{GroupQueries, NodeSpec, Role, Topology};
+use super::warnings::warning_levels;
 use super::{
     CLIENT_TIMEOUT, FactPatterns, KEY_VALUE_WORKLOADS, LONGEST_PAUSE, NodeSource, PUT_GET_DELETE,
     Promise, SETTLE, START_TIMEOUT, Source, duration, groups, invalid, optional_duration,
@@ -160,8 +161,7 @@ impl Topology {
             judge: file.judge_command(of_clients).unwrap_or_default(),
             survives: errors.check(file.claim(time)).unwrap_or(Nemesis::NONE),
             availability: errors.or_default(file.availability()),
-            warning_levels: errors
-                .or_default(super::warnings::warning_levels(&file.warnings, promise)),
+            warning_levels: errors.or_default(warning_levels(&file.warnings, promise)),
             writers: file.writers,
             membership: errors.or_default(file.membership()),
             skipped_clauses: errors.or_default(file.skipped_clauses()),

@@ -17,15 +17,21 @@ pub(super) fn warning_levels(
         name.parse::<WarningKind>()
             .map_err(|error| invalid("warnings", format!("{error}, or `{ALL}`")))?;
     }
+    // These promises hold in a system that has lost everything, but their checks can still fail.
+    let allows_loss = matches!(
+        promise,
+        Some(
+            Promise::Invariants
+                | Promise::Consistent(_)
+                | Promise::Isolated { keeps_writes: false, .. }
+        )
+    );
     let word = |kind: WarningKind| entries.get(kind.word()).or_else(|| entries.get(ALL));
     let level = |kind: WarningKind| match word(kind).map(String::as_str) {
         Some("allow") => WarningLevel::Allow,
         Some("warn") => WarningLevel::Warn,
         Some("deny") => WarningLevel::Deny,
-        // The total of a bank is the same after all transfers are lost, but its check can still fail.
-        _ if kind == WarningKind::WeakChecks && matches!(promise, Some(Promise::Invariants)) => {
-            WarningLevel::Warn
-        }
+        _ if kind == WarningKind::WeakChecks && allows_loss => WarningLevel::Warn,
         _ => WarningLevel::Auto,
     };
     Ok(WarningKind::ALL.iter().map(|kind| (*kind, level(*kind))).collect())
