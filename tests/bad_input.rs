@@ -114,6 +114,19 @@ fn try_run_names_a_check_after_its_test_and_replays_what_was_saved_without_a_nam
 }
 
 #[test]
+fn a_check_without_cases_runs_no_schedule_of_its_own() {
+    let folder = TempFolder::new("only-saved");
+    let text = "nodes 1 quiet; @0ms c0 -> n1 put k1 1";
+    std::fs::write(folder.0.join("old.schedule"), text).expect("it can be written");
+    // Any crash would make this store lose a write.
+    let check = schism::check(store(no_quirk)).nodes(1).survives(schism::Nemesis::new().crashes());
+    let mut check = check.linearizable().cases(0);
+    check.settings().save = Some(folder.0.clone());
+    let checked = check.try_run(&mut |_| {}).expect("it can be checked");
+    assert_ne!(checked.verdict, check::CheckVerdict::Fail, "{}", checked.report);
+}
+
+#[test]
 fn a_failure_that_cannot_be_saved_is_still_reported() {
     // No folder can be created below a file, not even by root.
     let folder = TempFolder::new("unwritable");

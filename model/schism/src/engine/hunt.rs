@@ -213,6 +213,8 @@ pub(crate) fn begin_hunt(engine: &Engine, earlier: Vec<DistinctFailure>) -> Resu
     let first = engine.settings.shard.case_at(engine.settings.effort.limit(), 0).unwrap_or(0);
     let watch = match engine.subject.source {
         Some(_) => None,
+        // Only the saved failures run then.
+        None if engine.settings.effort.cases == 0 => None,
         None => make_trials(engine, set_up_seed(&engine.subject, seed, first))?,
     };
     if engine.capabilities().starts_programs {
