@@ -223,7 +223,10 @@ pub(crate) fn begin_hunt(engine: &Engine, earlier: Vec<DistinctFailure>) -> Resu
     let effort = timed.settings.own_effort();
     let time_spent = timed.settings.time_spent;
     let search = Arc::new(Search::new(timed, seed, watch, earlier));
-    add_failed_trials(engine, &search);
+    // Without cases, the run that measures the timeouts only serves the replays.
+    if engine.settings.effort.cases > 0 {
+        add_failed_trials(engine, &search);
+    }
     let own_limit =
         search.slots.limit.map(|limit| engine.settings.shard.range(limit).count() as u64);
     engine
