@@ -69,7 +69,7 @@ fn the_page_on_target_files_has_all_keys_placeholders_and_workloads() {
 fn the_glossary_has_the_labels_of_reports() {
     let mut labels = Words::new();
     for path in ["summary", "failure_report", "program_sections"] {
-        let source = text(&format!("model/report/src/explain/{path}.rs"));
+        let source = text(&format!("model/checker/report/src/explain/{path}.rs"));
         // The page on metrics explains the lines of measurements.
         let source = source.split("\npub fn measurements_report").next().unwrap_or_default();
         let calls = ["labelled(", "label_lines(", "counts_and_missing("];

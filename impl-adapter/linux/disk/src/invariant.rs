@@ -1,1 +1,1 @@
-../../../../model/core/src/invariant.rs
+../../../../model/checker/core/src/invariant.rs

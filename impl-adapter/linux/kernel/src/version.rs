@@ -1,1 +1,1 @@
-../../../../model/core/src/kernel_version.rs
+../../../../model/checker/core/src/kernel_version.rs

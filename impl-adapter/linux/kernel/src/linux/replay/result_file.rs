@@ -1,1 +1,1 @@
-../../../../../../model/core/src/result_file.rs
+../../../../../../model/checker/core/src/result_file.rs
