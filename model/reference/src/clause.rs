@@ -5,7 +5,7 @@
 //! Nothing here is formatted, since almost no run has a refusal: `judge::replication` writes the
 //! sentences.
 
-use schism_core::fact::{Config, Entry, FactRecord};
+use crate::fact::{Config, Entry, FactRecord};
 use schism_history::id::NodeId;
 use schism_history::time::Time;
 use schism_history::verdict::Failure;

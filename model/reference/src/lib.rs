@@ -11,6 +11,7 @@
 mod advice;
 pub mod bit_packing;
 mod clause;
+pub mod fact;
 pub mod inline_list;
 pub mod log_checker;
 pub mod membership;

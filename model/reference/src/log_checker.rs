@@ -30,7 +30,7 @@ use configuration::{ConfigUsage, Configurations};
 use node_log::{EntryId, EntryTable, NodeLog};
 use persistent::{GrowableList, ListKind, VecLists};
 use programs::ProgramRecord;
-use schism_core::fact::{Entry, Fact, FactRecord, NodeSet};
+use crate::fact::{Entry, Fact, FactRecord, NodeSet};
 use schism_history::id::NodeId;
 use schism_history::time::Time;
 

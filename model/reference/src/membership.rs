@@ -9,7 +9,7 @@
 #[cfg(test)]
 mod tests;
 
-use schism_core::fact::{Fact, FactRecord, MemberFact, MemberStatus};
+use crate::fact::{Fact, FactRecord, MemberFact, MemberStatus};
 use schism_history::id::NodeId;
 use schism_history::time::Time;
 

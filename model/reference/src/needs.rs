@@ -1,7 +1,7 @@
 //! The facts that each clause needs, so that a pass can say which clauses it has checked and what would add more.
 
 use super::Clause;
-use schism_core::fact::{Accuracy, Entry, Fact, FactRecord, come_from_programs};
+use crate::fact::{Accuracy, Entry, Fact, FactRecord, come_from_programs};
 
 /// A set of kinds and qualities of facts.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]

@@ -27,8 +27,5 @@
 //! them only if [`Io::wants_detailed_facts`](crate::Io::wants_detailed_facts) is true.
 
 #[doc(hidden)]
-pub use schism_core::fact::*;
-pub use schism_core::fact::{
-    Accuracy, Config, Entry, Fact, FactLine, FactRecord, MemberFact, MemberStatus, NodeSet,
-    ProtocolMessage,
-};
+pub use schism_reference::fact::*;
+pub use schism_reference::fact::{Accuracy, Config, Entry, Fact, FactLine, FactRecord, MemberFact, MemberStatus, NodeSet, ProtocolMessage};

@@ -103,18 +103,27 @@ pub use check::explorer;
 
 // For the other packages of this repository. Earlier releases had most of these paths, too.
 #[doc(hidden)]
-pub use {
-    engine::run::{run_folder, tour},
-    schism_core::disk::{CallFaults, ChangedLogs},
-    schism_core::{campaign, kernel_version, quote, result_file, sabotage, secrets},
-    schism_history::durability,
-    schism_properties::{experiment, measurements},
-    schism_recording::{behaviour, fact_reader, fault_timeline, flushes, scrape, traffic},
-    schism_reference as reference,
-    schism_report::{diagram, explain, html_report},
-    schism_search::{any_node, counterexample, generate, identity, saved_failure, shrink},
-    schism_simulator as simulator,
-};
+pub use engine::run::{run_folder, tour};
+#[doc(hidden)]
+pub use schism_core::disk::{CallFaults, ChangedLogs};
+#[doc(hidden)]
+pub use schism_core::{campaign, quote, sabotage, secrets};
+#[doc(hidden)]
+pub use schism_base::{kernel_version, result_file};
+#[doc(hidden)]
+pub use schism_history::durability;
+#[doc(hidden)]
+pub use schism_properties::{experiment, measurements};
+#[doc(hidden)]
+pub use schism_recording::{behaviour, fact_reader, fault_timeline, flushes, scrape, traffic};
+#[doc(hidden)]
+pub use schism_reference as reference;
+#[doc(hidden)]
+pub use schism_simulator as simulator;
+#[doc(hidden)]
+pub use schism_report::{diagram, explain, html_report};
+#[doc(hidden)]
+pub use schism_search::{any_node, counterexample, generate, identity, saved_failure, shrink};
 
 #[doc(no_inline)]
 pub use schism_history::{error, evidence, history, id, seed, spec, time, verdict};

@@ -626,7 +626,7 @@ impl Disk {
         let uncovered = [self.uncovered.names, std::mem::take(&mut self.names_left_unsynced)];
         let removed = self.names.sync(synced, uncovered, &self.current);
         let covers_all = matches!(synced, Synced::All) && uncovered == [0, 0];
-        crate::invariant!(
+        schism_base::invariant!(
             !covers_all || self.names.pending.is_empty(),
             "a change of a name is unsynced after a sync of the whole disk"
         );

@@ -8,8 +8,6 @@ mod content;
 mod disk;
 mod faults;
 mod image;
-#[doc(hidden)]
-pub mod invariant;
 mod journal;
 mod operation;
 mod platform;

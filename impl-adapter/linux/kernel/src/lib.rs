@@ -24,8 +24,6 @@ pub mod sampling;
 mod stack;
 pub mod survey;
 mod survivors;
-#[allow(dead_code, unreachable_pub, reason = "the simulator has the same file")]
-mod version;
 mod volume;
 
 pub use addresses::{Addresses, GATEWAY, PublishedPort};

@@ -105,9 +105,9 @@ impl Boot {
     }
 
     #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
-    pub(crate) fn has(&self, behaviour: crate::version::KernelBehaviour) -> bool {
+    pub(crate) fn has(&self, behaviour: schism_base::kernel_version::KernelBehaviour) -> bool {
         self.version
-            .map(crate::version::KernelVersion::from_byte)
+            .map(schism_base::kernel_version::KernelVersion::from_byte)
             .unwrap_or_default()
             .has(behaviour)
     }

@@ -10,7 +10,7 @@ pub use super::shard::Shard;
 pub use super::speculation::{Speculation, side_by_side};
 pub use super::watchdog::TimeLimit;
 use super::watchdog::{MemoryWatch, POLL_INTERVAL, ThreadClock, Watchdog};
-pub use schism_aborts::print_at_abort;
+pub use schism_hooks::aborts::print_at_abort;
 use schism_history::error::Error;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -256,7 +256,7 @@ pub fn run_one<T: Send + 'static>(
 
 /// Waits for a thread that is ending. If it has found an invariant broken, the caller panics in the same way.
 fn pass_on_broken_invariant(thread: std::thread::JoinHandle<()>) {
-    drop(thread.join().map_err(crate::invariant::pass_on));
+    drop(thread.join().map_err(schism_base::invariant::pass_on));
 }
 
 /// Returns the next case for a worker, or `None` if it gets no more. It may wait for other cases to end, unless its
@@ -390,7 +390,7 @@ fn supervise(
             let (activity, _) = shared.activities[worker]
                 .get_or_init(|| (ACTIVITY.with(Arc::clone), ThreadClock::of_current_thread()));
             let _scope = (CancelScope::new(&stop, None), StopAtPanic(&shared));
-            schism_aborts::delay_abort(&activity.has_aborted, || work(&shared, worker));
+            schism_hooks::aborts::delay_abort(&activity.has_aborted, || work(&shared, worker));
             drop(work);
             // Ignore the error: the receiver is gone only if the campaign was given up.
             let _ = sender.send(());

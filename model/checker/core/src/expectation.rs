@@ -1,7 +1,7 @@
 //! Expectations in scenarios, such as "within 2 s all nodes follow one leader", and what a run
 //! records so that they can be checked.
 
-use crate::fact::NodeSet;
+use schism_reference::fact::NodeSet;
 use crate::fault::Target;
 use schism_history::history::Moment;
 use schism_history::id::{ClientId, NodeId};

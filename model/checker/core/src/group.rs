@@ -1,6 +1,6 @@
 //! Replication groups, for systems with several logs: shards, multi-Raft, or a database beside its coordinator.
 
-use crate::fact::{Fact, NodeSet};
+use schism_reference::fact::{Fact, NodeSet};
 use crate::fault::{OLDEST_LEADER, Target};
 use crate::node::{Effect, Io, Node, Role};
 use crate::schedule::Schedule;

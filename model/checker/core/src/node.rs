@@ -2,7 +2,7 @@
 
 use crate::disk::{Disk, StoredFiles};
 use crate::expectation::ClusterView;
-use crate::fact::{Fact, ReportedFact};
+use schism_reference::fact::{Fact, ReportedFact};
 use crate::fault::HostState;
 use crate::group::GroupReport;
 use crate::warning::{Survey, SurveyScope};

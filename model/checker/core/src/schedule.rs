@@ -4,7 +4,7 @@
 
 use crate::expectation::{Expectation, ExpectedCondition, Load};
 use crate::fault::{Fault, NamedNode, Nemesis, Target};
-use crate::kernel_version::KernelVersion;
+use schism_base::kernel_version::KernelVersion;
 use schism_history::id::{ClientId, NodeId};
 use schism_history::seed::{Ratio, Seed, StableHasher};
 use schism_history::time::Time;

@@ -12,7 +12,7 @@ pub use acked_writes::{AckedWrites, count_acked_writes};
 
 use crate::experiment::RunProfile;
 use hdrhistogram::Histogram;
-use schism_core::fact::{Fact, MemberFact, MemberStatus};
+use schism_reference::fact::{Fact, MemberFact, MemberStatus};
 use schism_core::fault::FaultKind;
 use schism_core::gauge::GaugeRecord;
 use schism_core::node::Node;

@@ -3,7 +3,7 @@
 //! Some libraries use a configuration as soon as its entry is in the log. Another leader can overwrite that entry, and a
 //! node that it would have added may never learn so.
 
-use schism_core::fact::{Config, Fact, FactRecord};
+use schism_reference::fact::{Config, Fact, FactRecord};
 
 /// The reported configurations whose entries are committed, or can still be.
 #[derive(Clone, Default, Debug)]
@@ -88,7 +88,7 @@ impl Configurations {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_core::fact::{Entry, NodeSet};
+    use schism_reference::fact::{Entry, NodeSet};
     use schism_history::id::NodeId;
     use schism_history::time::Time;
 

@@ -4,7 +4,7 @@
 
 use crate::configurations::Configurations;
 use crate::trace::{EventKind, EventRecord, Trace};
-use schism_core::fact::{Config, Fact, FactRecord, NodeSet};
+use schism_reference::fact::{Config, Fact, FactRecord, NodeSet};
 use schism_core::fault::{Nemesis, Target};
 use schism_core::group::{GroupReport, GroupRoles, escape, intern, role_target};
 use schism_core::node::{Node, Role};

@@ -7,10 +7,10 @@ pub use super::stalls::Stalls;
 use crate::behaviour::BehaviourSet;
 use crate::fault_timeline::FaultTimeline;
 use schism_core::expectation::ExpectationLog;
-use schism_core::fact::{Fact, FactRecord, MemberFact};
+use schism_reference::fact::{Fact, FactRecord, MemberFact};
 use schism_core::fault::FaultKind;
 use schism_core::gauge::GaugeLog;
-use schism_core::kernel_version::KernelVersion;
+use schism_base::kernel_version::KernelVersion;
 use schism_core::node::{Node, Op, Ret, Role};
 use schism_core::warning::{Warning, WarningKind};
 use schism_history::history::{History, Moment, Operation, Outcome};
@@ -195,7 +195,7 @@ pub struct Remarks {
     pub account: crate::behaviour::Account,
     /// The facts of programs, as they were reported.
     #[doc(hidden)]
-    pub fact_lines: Vec<schism_core::fact::FactLine>,
+    pub fact_lines: Vec<schism_reference::fact::FactLine>,
     /// The reports about replication groups.
     #[doc(hidden)]
     pub groups: Groups,

@@ -9,7 +9,7 @@ use super::places::{KindCounts, PastCase, Place, Places};
 use super::saved_failure::{is_by_product, read_regular};
 use super::small_cases::Progress;
 use schism_core::fault::{FileCall, Seen};
-use schism_core::result_file;
+use schism_base::result_file;
 use schism_core::schedule::Schedule;
 use schism_history::error::Error;
 use schism_history::history::Moment;

@@ -2,7 +2,7 @@
 //! noticed them.
 
 use crate::any_node::AnyNode;
-use schism_core::fact::{Fact, MemberFact, MemberStatus};
+use schism_reference::fact::{Fact, MemberFact, MemberStatus};
 use schism_recording::fault_timeline::Span;
 use schism_recording::trace::Trace;
 use std::time::Duration;

@@ -6,7 +6,7 @@
 //! is written to a temporary file, which is then renamed.
 
 use crate::counterexample::{Confidence, FailureRate};
-use schism_core::result_file;
+use schism_base::result_file;
 use schism_history::error::Error;
 use schism_history::verdict::Failure;
 use schism_recording::trace::Digest;

@@ -4,7 +4,7 @@
 use crate::panic_guard::is_in_node;
 use crate::panic_site::{Frame, is_simulator, parse_frames};
 use schism_core::fault::FaultKind;
-use schism_escapes::{Observer, Resource};
+use schism_hooks::escapes::{Observer, Resource};
 use schism_recording::account::{DATA_ON_DISK, Escape};
 use schism_recording::behaviour::{Entry, Topic};
 use schism_recording::trace::{Counts, Remarks};
@@ -52,7 +52,7 @@ impl Watch {
     /// If `is_exact`, every call is examined.
     pub(crate) fn begin(is_wanted: bool, is_exact: bool) -> Watch {
         let observer = Observer { is_wanted: is_call_wanted, record: record_call };
-        let missed = if is_wanted { schism_escapes::install(observer) } else { &[] };
+        let missed = if is_wanted { schism_hooks::escapes::install(observer) } else { &[] };
         if is_exact {
             SKIPPED.take();
         }
@@ -216,8 +216,8 @@ fn find_caller(resource: Resource, addresses: &[usize]) -> Option<Caller> {
 fn frames_of_caller(backtrace: &str) -> Vec<Frame<'_>> {
     let frames = parse_frames(backtrace);
     let is_hook = |frame: &Frame<'_>| {
-        frame.function.starts_with("schism_escapes::")
-            || frame.place.is_some_and(|place| place.contains("escapes/src/lib.rs"))
+        frame.function.starts_with("schism_hooks::escapes::")
+            || frame.place.is_some_and(|place| place.contains("hooks/src/escapes.rs"))
     };
     let start = frames.iter().rposition(is_hook).map_or(frames.len(), |hook| hook + 1);
     frames.into_iter().skip(start).take_while(|frame| !is_simulator(frame)).collect()

@@ -7,7 +7,7 @@
 
 use super::Ret;
 use super::manual_steps::LinkEnd;
-use schism_core::invariant;
+use schism_base::invariant;
 use schism_core::node::Node;
 use schism_history::history::{History, Outcome};
 use schism_history::id::{NodeId, SyncToken, TimerId};

@@ -10,7 +10,7 @@ use super::{
     Simulator,
 };
 use schism_core::expectation::NodeStatus;
-use schism_core::fact::Fact;
+use schism_reference::fact::Fact;
 use schism_core::node::{Event, Io, Node, Role};
 use schism_core::schedule::Schedule;
 use schism_history::history::Operation;

@@ -6,7 +6,7 @@
 
 use super::{Boot, Ret, panic_guard};
 use schism_core::expectation::ClusterView;
-use schism_core::fact::Fact;
+use schism_reference::fact::Fact;
 use schism_core::group::GroupReport;
 use schism_core::node::{Effect, Event, Io, Node, Role};
 use schism_history::history::{Moment, Outcome};

@@ -118,7 +118,7 @@ pub use run_step::NOTE_NOT_TRIGGERED;
 pub use withholding::Delivery;
 
 #[doc(hidden)]
-pub use schism_core::invariant;
+pub use schism_base::invariant;
 pub use schism_core::ip_packet::{IpPacket, TcpFields};
 pub use schism_core::node::{Op, Ret};
 pub use schism_recording::trace::Recording;

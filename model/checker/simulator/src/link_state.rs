@@ -2,7 +2,7 @@
 //! run in real time use this state, so a partition has one meaning everywhere.
 
 use schism_core::fault::{Fault, Target};
-use schism_core::invariant;
+use schism_base::invariant;
 use schism_history::id::NodeId;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -6,7 +6,7 @@
 
 use super::Simulator;
 use super::event_queue::MessageInTransit;
-use schism_core::fact::Fact;
+use schism_reference::fact::Fact;
 use schism_core::node::Node;
 use schism_history::history::Outcome;
 use schism_history::id::{NodeId, join_nodes};

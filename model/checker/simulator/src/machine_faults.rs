@@ -9,7 +9,7 @@ use super::run_step::{FaultStart, NoEffectReason};
 use super::{DeferredAction, Simulator};
 use schism_core::disk::{PendingDiskFaults, SilentCorruption};
 use schism_core::fault::{ClockFault, DiskCall, DiskFault, Fault, FilePattern, Target};
-use schism_core::kernel_version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use schism_core::node::Node;
 use schism_core::schedule::Action;
 use schism_history::id::NodeId;

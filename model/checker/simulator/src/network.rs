@@ -4,7 +4,7 @@
 
 use super::LinkState;
 use schism_core::fault::{FaultKind, LinkFault};
-use schism_core::invariant;
+use schism_base::invariant;
 use schism_core::schedule::{Noise, Timing};
 use schism_history::id::NodeId;
 use schism_history::seed::Seed;

@@ -3,7 +3,7 @@
 use super::Simulator;
 use super::claim_guard::resolve_group;
 use schism_core::expectation::{ClusterView, NodeStatus, StatusChange};
-use schism_core::fact::{Fact, FactRecord};
+use schism_reference::fact::{Fact, FactRecord};
 use schism_core::group::{GroupReport, escape};
 use schism_core::node::Node;
 use schism_history::id::NodeId;

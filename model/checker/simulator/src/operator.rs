@@ -4,7 +4,7 @@
 use super::process::DownCause;
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{ClaimGuard, Inspector, Lane, QueuedEvent, Ret, Run, Simulator};
-use schism_core::fact::Fact;
+use schism_reference::fact::Fact;
 use schism_core::fault::{ActionTraits, Fault, FaultKind, MemberChange, Seen, Standing, Target};
 use schism_core::node::Node;
 use schism_core::schedule::Action;

@@ -91,7 +91,7 @@ pub(crate) fn catch_panic<R>(code: impl FnOnce() -> R) -> Result<R, CallFailure>
     GUARDED.set(false);
     result.map_err(|payload| {
         campaign::print_at_abort(None);
-        let payload = match schism_core::invariant::pass_on(payload).downcast::<Unreliable>() {
+        let payload = match schism_base::invariant::pass_on(payload).downcast::<Unreliable>() {
             Ok(unreliable) => return CallFailure::Unreliable(unreliable.0),
             Err(other) => other,
         };

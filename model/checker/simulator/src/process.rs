@@ -12,7 +12,7 @@ use schism_core::disk::ChangedLogs;
 use schism_core::expectation::NodeStatus;
 use schism_core::fault::{CrashPoint, EffectKind, KeptData, Standing};
 use schism_core::group::GroupRoles;
-use schism_core::invariant;
+use schism_base::invariant;
 use schism_core::node::{Effect, Event, Io, Node, Role};
 use schism_core::sabotage::Sabotage;
 use schism_core::secrets::Secrets;

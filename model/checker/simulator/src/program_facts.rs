@@ -2,7 +2,7 @@
 
 use super::ending::commit_progress::CommitProgress;
 use super::{Run, Simulator};
-use schism_core::fact::{Accuracy, Fact, FactLine, MemberFact, ReportedFact};
+use schism_reference::fact::{Accuracy, Fact, FactLine, MemberFact, ReportedFact};
 use schism_core::fault::Seen;
 use schism_core::node::{Node, Role};
 use schism_history::id::NodeId;

@@ -8,7 +8,7 @@ use schism_core::fault::{
     ActiveStall, CrashPoint, EffectKind, Fault, FileCall, FileOperation, Seen, without_numbers,
 };
 use schism_core::fault::{KeptPages, StallPlan, Target, UPGRADES};
-use schism_core::kernel_version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use schism_core::node::{Effect, Node};
 use schism_core::schedule::Action;
 use schism_history::id::NodeId;

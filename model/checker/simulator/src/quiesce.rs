@@ -12,7 +12,7 @@
 use super::admin_requests::OpenRequest;
 use super::ending::{Ending, HealedCluster, Pace, Rules, Task, find_violation};
 use super::{Lane, Op, QueuedEvent, Run, Simulator};
-use schism_core::fact::{FactRecord, NodeSet};
+use schism_reference::fact::{FactRecord, NodeSet};
 use schism_core::fault::{Fault, OperatorStep};
 use schism_core::node::Node;
 use schism_core::run_options::RunOptions;

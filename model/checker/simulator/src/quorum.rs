@@ -4,7 +4,7 @@
 use super::run_step::NoEffectReason;
 use super::{Lane, QueuedEvent, Simulator};
 use schism_core::availability::{Adversity, Amount, Availability};
-use schism_core::fact::{Config, Fact, FactRecord, NodeSet};
+use schism_reference::fact::{Config, Fact, FactRecord, NodeSet};
 use schism_core::fault::Target;
 use schism_core::node::Node;
 use schism_core::schedule::Action;

@@ -4,7 +4,7 @@
 use super::event_queue::QueuedEvent;
 use super::process::Process;
 use super::{Boot, Nodes, Op, Recording, Simulator, trace_recorder};
-use schism_core::fact::{Fact, ProtocolMessage};
+use schism_reference::fact::{Fact, ProtocolMessage};
 use schism_core::fault::Fault;
 use schism_core::node::Node;
 use schism_core::schedule::Schedule;

@@ -6,7 +6,7 @@
 //! are still active, so that this is not tracked in a second place.
 
 use super::{Recording, Simulator};
-use schism_core::fact::Config;
+use schism_reference::fact::Config;
 use schism_core::fault::{ClockFault, DiskFault, Fault, FaultKind, RegionFault};
 use schism_core::node::{Node, Role};
 use schism_core::schedule::Action;

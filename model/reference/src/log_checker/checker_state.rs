@@ -16,7 +16,7 @@ use super::{FastLogChecker, Leader, NodeRecord, entry_content};
 use crate::bit_packing::{BitPack, BitReader, BitWriter};
 use crate::inline_list::InlineList;
 use crate::symmetry::{NodePermutation, renamed_number, renamed_set};
-use schism_core::fact::{Config, Entry, Fact, FactRecord};
+use crate::fact::{Config, Entry, Fact, FactRecord};
 use schism_history::id::{ClientId, NodeId, RequestId};
 use schism_history::time::Time;
 use std::fmt;

@@ -6,7 +6,7 @@ use super::persistent::{GrowableList, ListKind};
 use super::programs::may_be_equal;
 use super::{INDEX_MAX, LogChecker, NodeRecord};
 use crate::clause::{CheckResult, Clause, Contradiction, Refusal};
-use schism_core::fact::{Entry, Fact, FactRecord, NodeSet};
+use crate::fact::{Entry, Fact, FactRecord, NodeSet};
 use schism_history::id::{ClientId, NodeId, RequestId};
 use schism_history::seed::StableHasher;
 use schism_history::time::Time;

@@ -10,7 +10,7 @@ use super::node_log::EntryId;
 use super::persistent::{GrowableList, ListKind};
 use super::{INDEX_MAX, LogChecker, NodeRecord};
 use crate::clause::{CheckResult, Clause, Contradiction};
-use schism_core::fact::{Config, FactRecord, NodeSet};
+use crate::fact::{Config, FactRecord, NodeSet};
 use schism_history::id::NodeId;
 use schism_history::seed::StableHasher;
 use schism_history::time::Time;

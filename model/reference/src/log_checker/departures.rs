@@ -5,8 +5,7 @@
 
 use super::FastLogChecker;
 use crate::clause::SkippedClauses;
-use schism_core::fact::{Entry, Fact, FactRecord};
-use schism_core::warning::WarningKind;
+use crate::fact::{Entry, Fact, FactRecord};
 use schism_history::id::NodeId;
 use schism_history::time::Time;
 
@@ -38,13 +37,21 @@ pub enum Departure {
     OverlappingChange { index: u64, earlier: u64 },
 }
 
+/// A [`Departure`] without its details.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum DepartureKind {
+    StaleVote,
+    OldTermCommit,
+    OverlappingChange,
+}
+
 impl Departure {
     #[must_use]
-    pub const fn kind(self) -> WarningKind {
+    pub const fn kind(self) -> DepartureKind {
         match self {
-            Departure::StaleVote { .. } => WarningKind::StaleVote,
-            Departure::OldTermCommit { .. } => WarningKind::OldTermCommit,
-            Departure::OverlappingChange { .. } => WarningKind::OverlappingChange,
+            Departure::StaleVote { .. } => DepartureKind::StaleVote,
+            Departure::OldTermCommit { .. } => DepartureKind::OldTermCommit,
+            Departure::OverlappingChange { .. } => DepartureKind::OverlappingChange,
         }
     }
 }
@@ -55,7 +62,7 @@ pub struct Departures {
     /// The first of each kind, with the fact that shows it.
     pub found: Vec<(FactRecord, Departure)>,
     /// The kinds for which the facts had a step to check.
-    pub checked: Vec<WarningKind>,
+    pub checked: Vec<DepartureKind>,
 }
 
 /// Reads the facts of one log. `checker` has seen no fact yet.
@@ -161,7 +168,7 @@ impl Finder {
     fn suspect_commit(&mut self, node: usize, term: u64, index: u64) -> Option<Departure> {
         let is_first = index > self.checker.committed.len() as u64;
         let of_entry = self.entry_at(node, index).filter(|_| is_first)?.term;
-        self.note_checked(WarningKind::OldTermCommit);
+        self.note_checked(DepartureKind::OldTermCommit);
         if may_count_replicas(term, of_entry) {
             return None;
         }
@@ -199,7 +206,7 @@ impl Finder {
                 if has_won || !self.checker.is_gapless(other) || self.checker.entries.is_empty() {
                     return None;
                 }
-                self.note_checked(WarningKind::StaleVote);
+                self.note_checked(DepartureKind::StaleVote);
                 (!is_up_to_date(of_candidate, own)).then_some(Departure::StaleVote {
                     term,
                     candidate,
@@ -217,13 +224,13 @@ impl Finder {
                 if committed == 0 {
                     return None;
                 }
-                self.note_checked(WarningKind::OverlappingChange);
+                self.note_checked(DepartureKind::OverlappingChange);
                 (earlier > committed).then_some(suspicion)
             }
         }
     }
 
-    fn note_checked(&mut self, kind: WarningKind) {
+    fn note_checked(&mut self, kind: DepartureKind) {
         if !self.result.checked.contains(&kind) {
             self.result.checked.push(kind);
         }

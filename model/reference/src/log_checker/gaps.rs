@@ -6,7 +6,7 @@
 use super::LogChecker;
 use super::persistent::{GrowableList, ListKind};
 use crate::clause::{CheckResult, Clause, Contradiction};
-use schism_core::fact::FactRecord;
+use crate::fact::FactRecord;
 use schism_history::id::NodeId;
 use schism_history::time::Time;
 use std::ops::Range;

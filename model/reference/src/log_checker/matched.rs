@@ -5,7 +5,7 @@ use super::LogChecker;
 use super::node_log::EntryId;
 use super::persistent::{GrowableList, ListKind};
 use crate::clause::{CheckResult, Clause, Contradiction};
-use schism_core::fact::FactRecord;
+use crate::fact::FactRecord;
 use schism_history::id::NodeId;
 
 impl<K: ListKind> LogChecker<K> {

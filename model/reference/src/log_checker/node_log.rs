@@ -6,7 +6,7 @@
 //! compared by comparing two numbers.
 
 use super::persistent::{GrowableList, ListKind};
-use schism_core::fact::Entry;
+use crate::fact::Entry;
 use schism_history::id::NodeId;
 use schism_history::time::Time;
 

@@ -4,7 +4,7 @@
 use super::persistent::{GrowableList, ListKind};
 use super::{LogChecker, NodeRecord};
 use crate::clause::{CheckResult, Clause, Contradiction};
-use schism_core::fact::{Accuracy, Entry, FactRecord};
+use crate::fact::{Accuracy, Entry, FactRecord};
 use schism_history::id::NodeId;
 use schism_history::time::Time;
 

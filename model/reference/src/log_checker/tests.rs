@@ -6,7 +6,7 @@ mod small_raft;
 use super::super::clause::{Clause, Contradiction, Refusal};
 use super::FastLogChecker;
 use Fact::{Acked, Appended, Applied, Booted, Committed, Configured, Elected, Snapshot, Term};
-use schism_core::fact::{Config, Entry, Fact, FactRecord, NodeSet};
+use crate::fact::{Config, Entry, Fact, FactRecord, NodeSet};
 use schism_history::id::{ClientId, NodeId, RequestId};
 use schism_history::time::Time;
 

@@ -7,7 +7,7 @@ use super::node_log::{EntryId, NodeLog};
 use super::persistent::{GrowableList, ListKind};
 use super::{LogChecker, NodeRecord, PersistentLogChecker};
 use crate::clause::Refusal;
-use schism_core::fact::FactRecord;
+use crate::fact::FactRecord;
 use schism_history::id::NodeId;
 use schism_history::seed::StableHasher;
 use std::fmt::Write;

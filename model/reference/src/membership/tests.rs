@@ -1,7 +1,7 @@
 //! Tests the shortest run that breaks each clause that [`Group`] checks, and runs that break none.
 
 use super::{Clause, Group};
-use schism_core::fact::{Fact, FactRecord};
+use crate::fact::{Fact, FactRecord};
 use schism_history::id::NodeId;
 use schism_history::time::Time;
 

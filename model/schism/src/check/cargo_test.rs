@@ -185,9 +185,9 @@ fn write_last_report(id: &str, checked: &CheckReport) -> Option<PathBuf> {
     let file = folder.join("last.txt");
     // Ignore errors: a test must not fail because its report cannot be written.
     let written = std::fs::create_dir_all(&folder)
-        .and_then(|()| schism_core::result_file::write(&file, &checked.report));
+        .and_then(|()| schism_base::result_file::write(&file, &checked.report));
     let page = html_report::page(&checked.name, &[checked.article()]);
-    let _ = schism_core::result_file::write(&folder.join("last.html"), page);
+    let _ = schism_base::result_file::write(&folder.join("last.html"), page);
     written.ok().map(|()| file)
 }
 

@@ -305,5 +305,5 @@ fn explain_in_file(
 fn save_logs(folder: &Path, logs: &str) -> std::io::Result<PathBuf> {
     std::fs::create_dir_all(folder)?;
     let path = folder.join("last-failure.log");
-    schism_core::result_file::write(&path, logs).map(|()| path)
+    schism_base::result_file::write(&path, logs).map(|()| path)
 }

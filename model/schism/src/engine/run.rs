@@ -439,7 +439,7 @@ fn show_undecided_case(
     let folder = work_folder(subject);
     let path = folder.join("last-unknown.schedule");
     let written = std::fs::create_dir_all(&folder)
-        .and_then(|()| schism_core::result_file::write(&path, &text));
+        .and_then(|()| schism_base::result_file::write(&path, &text));
     let file = schism_core::quote::shell(&path.display().to_string());
     match (written, settings.replay_command()) {
         (Err(error), _) => checked.add_entry(ReportTopic::NotSaved, format!("{file}: {error}")),

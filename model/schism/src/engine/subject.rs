@@ -33,7 +33,7 @@ use running::RunningSchedules;
 use schism_core::availability::{AVAILABLE, Availability};
 use schism_core::campaign;
 use schism_core::fault::{ActionSet, NamedNode};
-use schism_core::kernel_version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use schism_core::node::Node;
 use schism_core::run_options::RunOptions;
 use schism_core::schedule::{Schedule, Timing};

@@ -1,7 +1,7 @@
 //! Keeps the changes of names that are not durable, and decides which of them a sync makes durable.
 
 use crate::image::{Image, Names};
-use crate::invariant;
+use schism_base::invariant;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 

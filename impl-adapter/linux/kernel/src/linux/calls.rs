@@ -25,7 +25,7 @@ use super::processes::{CloneFlags, Id};
 use super::scheduling::priority_bound;
 use super::{CallResult, Interruption, Kernel, assertions, emit, fail};
 use crate::Output;
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use libc::*;
 use schism_linux_trap::{Pointer, guest};
 

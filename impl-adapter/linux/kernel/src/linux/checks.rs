@@ -6,7 +6,7 @@
 use super::Kernel;
 use super::arguments::Call;
 use super::descriptors::{Descriptor, OpenFlags};
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use Rule::{
     AtLeast, AtMost, Exclusive, Flags, MaskSize, NoNull, Offset, Opened, SetSize, TransferFlags,
 };

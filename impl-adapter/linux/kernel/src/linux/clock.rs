@@ -3,7 +3,7 @@
 use super::arguments::flags;
 use super::threads::Wait;
 use super::{CallResult, Interruption, Kernel, MICROSECOND, NEVER, SECOND, fail, unsupported};
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use crate::{Clocks, Nanoseconds};
 use libc::EINVAL;
 use schism_linux_trap::{Errno, Pointer, plain_struct};

@@ -4,7 +4,7 @@
 
 use super::{CallResult, Kernel, fail};
 use crate::User;
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use libc::{EINVAL, EPERM};
 use schism_linux_trap::{Errno, Pointer};
 use std::rc::Rc;

@@ -14,7 +14,7 @@ use super::unix::UnixSocket;
 use super::{CallResult, Kernel, fail};
 use crate::Stream;
 use libc::{EBADF, EINVAL};
-use schism_files_core::invariant;
+use schism_base::invariant;
 use schism_linux_trap::{Errno, Pointer};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::{Index, IndexMut};

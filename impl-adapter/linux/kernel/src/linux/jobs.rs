@@ -5,7 +5,7 @@ use super::credentials::Credentials;
 use super::descriptors::{Body, OpenFlags};
 use super::processes::{Id, Process};
 use super::{Kernel, Random, emit};
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use crate::{Ending, Job, JobExit, JobId, JobKind, Output, Stream};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

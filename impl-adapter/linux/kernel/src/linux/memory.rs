@@ -7,7 +7,7 @@ use super::descriptors::{Body, Descriptor};
 use super::io::Device;
 use super::{CallResult, Kernel, fail, report_hidden, unsupported};
 pub(super) use crate::protocol::MEMORY_SIZE;
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use libc::{EINVAL, ENOMEM, PROT_EXEC, PROT_READ, PROT_WRITE};
 use schism_linux_trap::{Backing, Errno, PAGE, PROGRAM_AREA, Pages, Pointer};
 use std::fs::File;

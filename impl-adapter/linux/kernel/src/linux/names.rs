@@ -2,7 +2,7 @@
 
 use super::{CallResult, Kernel, fail};
 use crate::ports::port_owner;
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use crate::{GATEWAY, address_of, node_at};
 use libc::{AF_INET, AF_INET6, AF_UNSPEC};
 use schism_linux_trap::{Errno, Pointer, from_bytes};

@@ -14,7 +14,7 @@ use super::threads::Wait;
 use super::{CallResult, Kernel, NEVER, Random, emit, fail};
 use crate::packet::{Header, SegmentKind, Tag};
 use crate::ports;
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use crate::{Boot, Nanoseconds, Output, Packet, address_of, node_at};
 use interfaces::is_group;
 use name_server::SlowQuery;
@@ -170,7 +170,7 @@ impl Kernel {
     }
 
     pub(super) fn remove_socket(&mut self, id: ObjectId) {
-        schism_files_core::invariant!(
+        schism_base::invariant!(
             !self.descriptors[id].is_referenced(),
             "an open socket is removed"
         );

@@ -7,7 +7,7 @@ use super::network::interfaces::Interface;
 use super::tcp::{Keepalive, Settings, TIMEOUT_SECONDS_MAX, statistics};
 use super::{CallResult, Kernel, MILLISECOND, NEVER, SECOND, fail, report_hidden, unsupported};
 use crate::Nanoseconds;
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use libc::*;
 use schism_linux_trap::{Errno, Pointer, from_bytes};
 use std::collections::BTreeMap;

@@ -8,7 +8,7 @@
 use super::stepper::Steps;
 use super::{Kernel, MICROSECOND};
 use crate::Nanoseconds;
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::Trap;
 
 /// The number of readings before the first count. Each further count comes after twice as many.

@@ -1,7 +1,7 @@
 //! Carries the message of a panic of the kernel, such as a broken invariant, to the test, which reports a bug in Schism.
 //! The message goes through a file, because the pipe may be in the middle of a reply.
 
-use schism_files_core::invariant;
+use schism_base::invariant;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io, panic};
 

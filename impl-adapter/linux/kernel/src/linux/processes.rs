@@ -15,7 +15,7 @@ use super::timers::ProcessTimers;
 use super::warm_starts::StartMode;
 use super::{CallResult, Interruption, Kernel, NEVER, Random, fail, unsupported};
 use crate::protocol::TOO_MANY_PROCESSES;
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use crate::{Ending, JobId, Nanoseconds, Output};
 use libc::{ECHILD, EINVAL, EPERM, ESRCH};
 use schism_linux_trap::{Errno, Host, Plain, Pointer};

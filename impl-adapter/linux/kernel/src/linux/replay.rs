@@ -8,8 +8,6 @@ mod cursor;
 mod gdb;
 mod libraries;
 mod registers;
-#[expect(dead_code, unreachable_pub, reason = "it is a link to a file of another crate")]
-mod result_file;
 mod stub;
 mod timeline;
 

@@ -7,7 +7,7 @@ use super::system::PROCESSORS;
 use super::threads::Thread;
 use super::{CallResult, Kernel, MICROSECOND, MILLISECOND, fail};
 use crate::Nanoseconds;
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use libc::{EINVAL, EPERM, ESRCH, SCHED_RESET_ON_FORK};
 use schism_linux_trap::{Errno, Plain, Pointer, plain_struct};
 

@@ -10,7 +10,7 @@ use super::processes::{Change, Id};
 use super::signal_frames::SignalStack;
 use super::threads::{Thread, Wait};
 use super::{CallResult, Kernel, NEVER, fail};
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use libc::{EINVAL, ESRCH, SIGCHLD, SIGCONT, SIGKILL, SIGSTOP};
 use schism_linux_trap::{Errno, Plain, Pointer, plain_struct};
 

@@ -6,7 +6,7 @@ use super::{MILLISECOND, NEVER, Random, SECOND};
 use crate::packet::{Header, SegmentKind, Tag};
 use crate::{Nanoseconds, Packet};
 use acknowledgements::AckPolicy;
-use schism_files_core::invariant;
+use schism_base::invariant;
 use schism_linux_trap::Errno;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;

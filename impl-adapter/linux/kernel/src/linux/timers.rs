@@ -7,7 +7,7 @@ use super::processes::Id;
 use super::signals::SignalInfo;
 use super::{CallResult, Kernel, NEVER, SECOND, fail};
 use crate::Nanoseconds;
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use libc::EINVAL;
 use schism_linux_trap::{Errno, Plain, Pointer, plain_struct};
 use std::collections::BTreeMap;

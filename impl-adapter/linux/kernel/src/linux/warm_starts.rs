@@ -22,7 +22,7 @@ use super::loader::{Executable, Invocation};
 use super::processes::Id;
 use super::signals::SignalSet;
 use super::{Kernel, MILLISECOND, Random};
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use crate::{Ending, Nanoseconds, START_VARIABLE, Stream};
 use image::Image;
 use schism_linux_trap::bytes_of;

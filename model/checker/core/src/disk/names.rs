@@ -4,7 +4,7 @@ use super::Disk;
 use super::creations::Creation;
 use super::directory::{DIRECTORY, Directory, Kind, Truncation, change};
 use super::stored_files::{Content, File, StoredFiles};
-use crate::kernel_version::{KernelBehaviour, KernelVersion};
+use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
 use crate::node::{Effect, Node};
 
 impl<N: Node> Disk<'_, N> {

@@ -9,7 +9,7 @@ use super::DiskError;
 use super::creations::Creations;
 use super::directory::{DIRECTORY, Directory};
 use crate::fault::{DiskFault, FileOperation, FilePattern, KeptData, KeptPages};
-use crate::invariant;
+use schism_base::invariant;
 use schism_history::seed::Seed;
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};

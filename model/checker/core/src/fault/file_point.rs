@@ -1,7 +1,7 @@
 //! Names a moment in a program by an operation on one of its files: `before it renames snapshot-*.tmp`.
 
 use super::FilePattern;
-use crate::kernel_version::{KernelBehaviour, KernelVersion};
+use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
 use crate::schedule::lexer::ordinal_ending;
 use std::fmt;
 use std::ops::Range;

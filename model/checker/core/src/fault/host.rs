@@ -2,7 +2,7 @@
 //! memory. They are disturbances with fixed names, which tokio services and running systems know
 //! without any code of their own.
 
-use crate::kernel_version::KernelVersion;
+use schism_base::kernel_version::KernelVersion;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 

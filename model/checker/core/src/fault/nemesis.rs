@@ -6,7 +6,7 @@ use super::{ActionSet, Hazard, is_action_word};
 use super::{
     DamageKind, DiskFault, FilePattern, HostFault, LINK_RESETS, NamedNode, is_version_change,
 };
-use crate::kernel_version::KernelVersion;
+use schism_base::kernel_version::KernelVersion;
 use schism_history::id::NodeId;
 use schism_history::time::{DurationText, micros};
 use std::collections::BTreeSet;

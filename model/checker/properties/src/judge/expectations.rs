@@ -8,7 +8,7 @@ use member_views::MemberViews;
 use schism_core::expectation::{
     ActiveExpectation, ExpectationResult, ExpectationWindow, ExpectedCondition, NodeStatus,
 };
-use schism_core::fact::{Fact, NodeSet};
+use schism_reference::fact::{Fact, NodeSet};
 use schism_core::fault::Target;
 use schism_core::node::Node;
 use schism_history::history::{Operation, Outcome};
@@ -416,7 +416,7 @@ impl ClusterState {
         });
         let applied_indexes: BTreeSet<u64> = applied.collect();
         let reports_applied =
-            !applied_indexes.is_empty() && schism_core::fact::are_exact(observation.facts);
+            !applied_indexes.is_empty() && schism_reference::fact::are_exact(observation.facts);
         let mut state = ClusterState {
             nodes: vec![NodeProgress::default(); observation.nodes as usize],
             member_views: MemberViews::of_run(observation),

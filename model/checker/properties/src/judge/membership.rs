@@ -3,8 +3,8 @@
 //! suspicions and deaths.
 
 use super::Property;
-use schism_core::fact::{Accuracy, Fact, FactRecord, MemberFact, MemberStatus};
-use schism_core::fact::{are_exact, come_from_programs};
+use schism_reference::fact::{Accuracy, Fact, FactRecord, MemberFact, MemberStatus};
+use schism_reference::fact::{are_exact, come_from_programs};
 use schism_core::fault::FaultKind;
 use schism_core::node::Node;
 use schism_history::id::NodeId;

@@ -2,7 +2,7 @@
 //! that the model allows. The failure names the first fact that does not.
 
 use super::Property;
-use schism_core::fact::{Fact, FactLine, FactRecord};
+use schism_reference::fact::{Fact, FactLine, FactRecord};
 use schism_core::node::Node;
 use schism_history::id::NodeId;
 use schism_history::verdict::{Failure, Verdict, Violation};

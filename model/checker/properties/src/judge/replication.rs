@@ -4,7 +4,7 @@
 use super::{Property, join_nodes};
 use logs::logs;
 pub use logs::{Log, first_refusal};
-use schism_core::fact::{Config, Entry, Fact, FactRecord, NodeSet, come_from_programs};
+use schism_reference::fact::{Config, Entry, Fact, FactRecord, NodeSet, come_from_programs};
 use schism_core::node::Node;
 use schism_history::history::{History, Operation};
 use schism_history::id::{NodeId, RequestId};

@@ -3,7 +3,7 @@
 
 use super::Property;
 use super::replication::describe_entry;
-use schism_core::fact::Fact;
+use schism_reference::fact::Fact;
 use schism_core::node::Node;
 use schism_history::id::NodeId;
 use schism_history::verdict::{Failure, NO_PANIC, TERMINATES, Verdict, Violation};

@@ -1,7 +1,7 @@
 //! Helpers for the tests of properties: a run to fill in by hand, and a node that does nothing.
 
 use schism_core::expectation::ExpectationLog;
-use schism_core::fact::FactRecord;
+use schism_reference::fact::FactRecord;
 use schism_core::gauge::GaugeLog;
 use schism_core::node::{Event, Io, Node};
 use schism_history::history::{History, Moment};

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::judge::test_support::Mute;
-use schism_core::fact::{Fact, FactRecord};
+use schism_reference::fact::{Fact, FactRecord};
 use schism_core::fault::FaultKind;
 use schism_history::history::{History, Moment, Operation};
 use schism_history::id::{ClientId, NodeId, RequestId};

@@ -1,6 +1,6 @@
 //! Reads the fields of a reported fact. Each error names the field and what it needs.
 
-use schism_core::fact::{Entry, Field, MemberFact, MemberStatus, ProtocolMessage};
+use schism_reference::fact::{Entry, Field, MemberFact, MemberStatus, ProtocolMessage};
 use schism_history::seed::Seed;
 
 /// Maximum number of characters of a program's text in a report.

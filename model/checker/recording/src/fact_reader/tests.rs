@@ -1,7 +1,7 @@
 //! Tests the reader together with the reference model, on lines of three nodes.
 
 use super::*;
-use schism_core::fact::FactRecord;
+use schism_reference::fact::FactRecord;
 use schism_history::spec::kv::PutGet;
 use schism_history::time::Time;
 use schism_reference::FastLogChecker;

@@ -7,7 +7,7 @@
 
 use super::{FaultInterval, FaultTimeline, Span};
 use crate::trace::StableLeaderInterval;
-use schism_core::fact::Config;
+use schism_reference::fact::Config;
 use schism_core::fault::FaultKind;
 use schism_core::node::Role;
 use schism_history::id::NodeId;

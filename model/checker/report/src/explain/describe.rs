@@ -6,7 +6,7 @@
 #[cfg(test)]
 mod tests;
 
-use schism_core::fact::Fact;
+use schism_reference::fact::Fact;
 use schism_core::fault::{
     ClockFault, CrashPoint, DiskFault, Fault, HostFault, LinkFault, OperatorStep, Overflow,
     RegionFault, Target,
@@ -55,10 +55,10 @@ pub(crate) fn describe_fact(
     fact: &Fact,
     name: &dyn Fn(RequestId) -> Option<String>,
 ) -> String {
-    let entry = |index: u64, entry: &schism_core::fact::Entry| {
+    let entry = |index: u64, entry: &schism_reference::fact::Entry| {
         let known = entry.request.and_then(name);
         known.unwrap_or_else(|| match entry.term {
-            schism_core::fact::Entry::UNKNOWN => format!("entry {index}"),
+            schism_reference::fact::Entry::UNKNOWN => format!("entry {index}"),
             term => format!("entry {index} (t{term})"),
         })
     };
@@ -103,8 +103,8 @@ pub(crate) fn describe_fact(
 }
 
 /// Describes a configuration: `voters n1 n2, leaving n3, learners n4`.
-fn describe_config(config: &schism_core::fact::Config) -> String {
-    let part = |name: &str, nodes: schism_core::fact::NodeSet| {
+fn describe_config(config: &schism_reference::fact::Config) -> String {
+    let part = |name: &str, nodes: schism_reference::fact::NodeSet| {
         let names: Vec<String> = nodes.iter().map(|node| node.to_string()).collect();
         (!names.is_empty()).then(|| format!("{name} {}", names.join(" ")))
     };

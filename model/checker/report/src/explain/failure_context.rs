@@ -3,7 +3,7 @@
 use super::comparison::Comparison;
 use super::late_messages::LateMessage;
 use super::lost_write::LostWrite;
-use schism_core::fact::{Entry, Fact};
+use schism_reference::fact::{Entry, Fact};
 use schism_core::fault::{Fault, Target};
 use schism_core::gauge::GaugeRecord;
 use schism_core::node::Node;

@@ -7,7 +7,7 @@ use super::describe;
 use super::failure_context::OpOf;
 use super::failure_report::annotate;
 use super::layout::printable;
-use schism_core::fact::Fact;
+use schism_reference::fact::Fact;
 use schism_core::group::GroupReport;
 use schism_core::node::Node;
 use schism_core::schedule::{Schedule, Step};

@@ -8,7 +8,7 @@
 use super::failure_context::FailureContext;
 use super::reported_logs::{CopyState, ReportedLogs, SoughtEntry};
 use super::request_spread::{Obstacle, RequestSpread};
-use schism_core::fact::{Config, Fact, FactRecord, NodeSet};
+use schism_reference::fact::{Config, Fact, FactRecord, NodeSet};
 use schism_core::node::Node;
 use schism_history::history::{Moment, Outcome};
 use schism_history::id::NodeId;
@@ -87,7 +87,7 @@ impl LostWrite {
         let reports_requests = facts.iter().any(
             |record| matches!(record.fact, Fact::Appended { entry, .. } if entry.request.is_some()),
         );
-        if reports_requests && schism_core::fact::are_exact(facts) {
+        if reports_requests && schism_reference::fact::are_exact(facts) {
             let sought =
                 writes.iter().map(|place| (Some(*place), SoughtEntry::Request(request(*place))));
             let refused = context.missing_entry().map(|(index, entry)| {

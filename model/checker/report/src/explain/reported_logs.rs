@@ -2,7 +2,7 @@
 //!
 //! Reports may be incomplete, so the answer can also be that it is unknown.
 
-use schism_core::fact::{Entry, Fact, FactRecord};
+use schism_reference::fact::{Entry, Fact, FactRecord};
 use schism_history::id::{NodeId, RequestId};
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Small runs, written by hand, whose reports are compared with golden files.
 
 use super::test_trace::{TestTrace, n, violation};
-use schism_core::fact::{Config, Fact};
+use schism_reference::fact::{Config, Fact};
 use schism_core::fault::{CrashPoint, EffectKind, Fault, Nemesis, Target};
 use schism_core::schedule::{Anchor, When};
 use schism_history::history::Outcome;

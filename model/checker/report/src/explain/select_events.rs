@@ -9,7 +9,7 @@ use super::failure_context::FailureContext;
 use super::lost_write::LostWrite;
 use super::reported_logs::CopyState;
 use super::timeline::{Cell, RowKind, RowPriority, RowShape, TimelineColumn, TimelineRow};
-use schism_core::fact::{Entry, Fact, FactRecord, MemberFact, MemberStatus};
+use schism_reference::fact::{Entry, Fact, FactRecord, MemberFact, MemberStatus};
 use schism_core::fault::Fault;
 use schism_core::gauge::GaugeRecord;
 use schism_core::node::Node;

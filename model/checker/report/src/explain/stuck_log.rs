@@ -3,7 +3,7 @@
 
 use super::describe::format_count;
 use super::failure_context::FailureContext;
-use schism_core::fact::{Entry, Fact, FactRecord, ProtocolMessage};
+use schism_reference::fact::{Entry, Fact, FactRecord, ProtocolMessage};
 use schism_core::node::Node;
 use schism_history::id::{NodeId, join_nodes};
 use schism_history::time::Time;

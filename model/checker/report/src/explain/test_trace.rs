@@ -1,6 +1,6 @@
 //! Builds traces and counterexamples by hand, so that reports can be tested without a simulation.
 
-use schism_core::fact::{Entry, Fact, FactRecord};
+use schism_reference::fact::{Entry, Fact, FactRecord};
 use schism_core::fault::{Fault, Nemesis, Target};
 use schism_core::node::{Event, Io, Node};
 use schism_core::schedule::{Action, Schedule, Step, When};

@@ -5,7 +5,7 @@ use super::layout::{WIDTH, width};
 use super::sample_failures::{self, SampleFailure, at};
 use super::test_trace::{TestTrace, violation};
 use super::{NextCommands, failure_report, full_run, pass_report};
-use schism_core::fact::Fact;
+use schism_reference::fact::Fact;
 use schism_core::fault::{Fault, Nemesis};
 use schism_history::history::Outcome;
 use schism_history::id::NodeId;

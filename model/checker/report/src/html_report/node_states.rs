@@ -3,7 +3,7 @@
 
 use super::json::{Json, object};
 use crate::explain::reported_logs::ReportedLog;
-use schism_core::fact::{Entry, Fact, FactRecord};
+use schism_reference::fact::{Entry, Fact, FactRecord};
 use schism_core::fault::Fault;
 use schism_core::group::GroupReport;
 use schism_core::node::Op;

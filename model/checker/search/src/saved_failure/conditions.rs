@@ -2,7 +2,7 @@
 //! of the saved file, so versions that do not know them can still read it.
 
 use super::SavedFailure;
-use schism_core::kernel_version::KernelVersion;
+use schism_base::kernel_version::KernelVersion;
 use schism_core::schedule::with_given_version;
 use schism_history::error::Error;
 use schism_history::seed::StableHasher;
@@ -151,7 +151,7 @@ impl SavedFailure {
     #[must_use]
     pub fn has_earlier_ending(&self) -> bool {
         self.kernel()
-            .is_ok_and(|it| !it.has(schism_core::kernel_version::KernelBehaviour::Overtime))
+            .is_ok_and(|it| !it.has(schism_base::kernel_version::KernelBehaviour::Overtime))
     }
 
     /// The number in the comment `format`. One that is too large for the type counts as the largest.

@@ -1,7 +1,7 @@
 //! Finds the voters that have not reached the commit index of their leader, by the facts about each log.
 
 use super::log_progress::members_of;
-use schism_core::fact::{Accuracy, Fact, FactRecord, NodeSet};
+use schism_reference::fact::{Accuracy, Fact, FactRecord, NodeSet};
 use schism_core::node::Node;
 use schism_core::warning::{Warning, WarningKind};
 use schism_history::id::NodeId;

@@ -1,6 +1,6 @@
 //! Finds the voters that have not applied the checker's last write, by the facts about each log.
 
-use schism_core::fact::{Fact, FactRecord, NodeSet};
+use schism_reference::fact::{Fact, FactRecord, NodeSet};
 use schism_core::node::Node;
 use schism_history::id::{ClientId, NodeId, RequestId};
 use schism_recording::trace::{GroupRecord, Trace};

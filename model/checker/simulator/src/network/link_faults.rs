@@ -2,7 +2,7 @@
 //! bandwidth and a queue.
 
 use schism_core::fault::{LinkFault, Overflow};
-use schism_core::invariant;
+use schism_base::invariant;
 use schism_history::seed::Seed;
 use schism_history::time::{Time, micros};
 use std::collections::VecDeque;

@@ -9,7 +9,7 @@
 use super::super::event_queue::{DeferredAction, QueuedEvent};
 use super::super::manual_steps::LinkEnd;
 use super::super::{MessageInTransit, Simulator};
-use schism_core::fact::ProtocolMessage;
+use schism_reference::fact::ProtocolMessage;
 use schism_core::node::{Event, Node};
 use schism_history::id::{NodeId, RequestId};
 use schism_history::seed::{Seed, StableHasher};

@@ -3,7 +3,7 @@
 
 use super::small_raft::{Bug, TestCluster};
 use crate::{Clause, FastLogChecker, PersistentLogChecker, Refusal, Timeline};
-use schism_core::fact::Fact;
+use crate::fact::Fact;
 use schism_history::id::NodeId;
 use schism_test_scale::{by_scale, cases};
 use std::collections::BTreeMap;
@@ -51,7 +51,7 @@ fn a_correct_raft_that_leaves_out_kinds_of_facts_is_never_refused() {
         for silent in 1..8_u32 {
             cluster.facts.clear();
             let is_reported = |record: &&_| -> bool {
-                let record: &schism_core::fact::FactRecord = record;
+                let record: &crate::fact::FactRecord = record;
                 silent >> record.node.index() & 1 == 0 || matches!(record.fact, Fact::Acked { .. })
             };
             cluster.facts.extend(all.iter().filter(is_reported));

@@ -3,7 +3,7 @@
 //! Messages may be reordered, duplicated or lost. A crash may cut off the effects of an event at
 //! any point, so entries may be overwritten, or a commit known, without a report.
 
-use schism_core::fact::{Config, Entry, Fact, FactRecord};
+use crate::fact::{Config, Entry, Fact, FactRecord};
 use schism_history::id::{ClientId, NodeId, RequestId};
 use schism_history::seed::{Draws, Seed};
 use schism_history::time::Time;

@@ -216,7 +216,7 @@ impl<N: Node> SimulationModel<N> {
                 self.state_during_run(&path, last_move, facts_before)
             }
         }));
-        let mut details = match result.map_err(schism_core::invariant::pass_on) {
+        let mut details = match result.map_err(schism_base::invariant::pass_on) {
             Ok(details) => details?,
             // A panic outside of the nodes' events: in a view, in a message's text, or in a
             // property.
@@ -322,7 +322,7 @@ impl<N: Node> Model for SharedSimulationModel<N> {
         }
         let path = &path.last_state().0.path;
         catch_unwind(AssertUnwindSafe(|| self.0.draw_path(path)))
-            .map_err(schism_core::invariant::pass_on)
+            .map_err(schism_base::invariant::pass_on)
             .ok()
     }
 

@@ -8,7 +8,7 @@ use crate::engine::subject::{Judge, RunVerdict, Subject};
 use crate::engine::trials::cases::{checks_availability, fits_cases, with_case_source};
 use crate::engine::trials::small_cases::has_unfinished_base_runs;
 use schism_core::availability::AVAILABLE;
-use schism_core::fact::{Fact, FactRecord, are_exact};
+use schism_reference::fact::{Fact, FactRecord, are_exact};
 use schism_core::fault::{
     Fault, FaultKind, LINK_RESETS, Nemesis, REMOVE_MEMBER, Target, word_of_action,
 };

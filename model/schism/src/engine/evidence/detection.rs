@@ -1,7 +1,7 @@
 //! Counts the kinds of bugs that a run could have shown, so that a pass can name those that no run could.
 
 use crate::engine::subject::{Judge, Subject};
-use schism_core::fact::ReportedFact;
+use schism_reference::fact::ReportedFact;
 use schism_core::schedule::nearest_word;
 use schism_history::history::Outcome;
 use schism_history::kafka::delivery::Delivery;

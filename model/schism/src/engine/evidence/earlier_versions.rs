@@ -3,7 +3,7 @@
 
 use crate::engine::subject::{RunVerdict, Subject};
 use crate::engine::trials::cases::with_set_up_of;
-use schism_core::kernel_version::{KernelBehaviour, KernelVersion};
+use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
 use schism_core::schedule::Schedule;
 use schism_core::warning::WarningKind;
 use schism_history::verdict::Failure;

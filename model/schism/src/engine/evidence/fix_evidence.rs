@@ -7,7 +7,7 @@ use super::instrumentation::{UNDEFINED_BEHAVIOUR, instrumentation};
 use super::test_results::{RESULT, missing_result, result_comments};
 use crate::engine::subject::Subject;
 use schism_core::availability::AVAILABLE;
-use schism_core::fact::Fact;
+use schism_reference::fact::Fact;
 use schism_core::fault::{Fault, TestKind};
 use schism_core::schedule::{Action, Schedule};
 use schism_core::warning::{Warning, WarningKind};

@@ -40,7 +40,7 @@ pub(crate) fn write_schedule(
     let path = folder.join(format!("{name}.schedule"));
     let text = file_of_schedule(subject, settings, schedule);
     let written =
-        fs::create_dir_all(&folder).and_then(|()| schism_core::result_file::write(&path, text));
+        fs::create_dir_all(&folder).and_then(|()| schism_base::result_file::write(&path, text));
     let file = schism_core::quote::shell(&path.display().to_string());
     let path = written.is_ok().then_some(path);
     let line = match (written, &settings.command) {

@@ -118,7 +118,7 @@ fn save_harm(
     let folder = work_folder(subject);
     let path = folder.join("harm.schedule");
     let written = std::fs::create_dir_all(&folder)
-        .and_then(|()| schism_core::result_file::write(&path, saved));
+        .and_then(|()| schism_base::result_file::write(&path, saved));
     let place = match &written {
         Ok(()) => format!("It is saved as {}", path.display()),
         Err(error) => format!("It could not be saved: {error}"),

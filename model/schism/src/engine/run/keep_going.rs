@@ -195,7 +195,7 @@ fn save_cases(engine: &Engine, hunt: &Hunt, rows: &mut [DistinctFailure]) -> io:
         return Ok(());
     }
     let mut paths = Vec::new();
-    schism_core::result_file::write_directory(&root, |draft| {
+    schism_base::result_file::write_directory(&root, |draft| {
         for (number, (row, cases)) in rows.iter().zip(cases).enumerate() {
             let directory = std::path::PathBuf::from(format!("{}", number + 1));
             for (index, (slot, schedule)) in (1..).zip(cases) {

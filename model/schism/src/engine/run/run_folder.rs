@@ -126,7 +126,7 @@ impl FinishedRun<'_> {
         if checked.verdict != CheckVerdict::Pass {
             fs::write(folder.join(ARTICLE_FILE), article_json(article).to_string())?;
         }
-        schism_core::result_file::write(&folder.join(RUN_FILE), format!("{}\n", self.to_json(time)))
+        schism_base::result_file::write(&folder.join(RUN_FILE), format!("{}\n", self.to_json(time)))
     }
 
     fn to_json(self, time: Duration) -> Json {

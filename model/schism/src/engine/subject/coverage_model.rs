@@ -1,6 +1,6 @@
 //! The interface through which a check counts the transitions of a protocol's model.
 
-use schism_core::fact::FactRecord;
+use schism_reference::fact::FactRecord;
 use std::collections::BTreeSet;
 
 /// Translates the facts of a run into transitions of a protocol's model.

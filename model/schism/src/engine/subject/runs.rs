@@ -5,7 +5,7 @@ use super::clock::Work;
 use super::simulation::RunMode;
 use super::{FIRST_FORMAT_WITH_PROGRESS_RULES, Judge, RunVerdict, Subject, timings};
 use schism_core::campaign;
-use schism_core::kernel_version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use schism_core::node::Node;
 use schism_core::sabotage::Sabotage;
 use schism_core::schedule::Schedule;

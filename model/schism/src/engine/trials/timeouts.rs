@@ -81,7 +81,7 @@ fn find_timeouts(engine: &Engine, source: &CaseSource<'_, AnyOp>) -> Timeouts {
         None if source.is_real_time => declared,
         // The trial calls `Node::view`, which a check without properties of views need not implement.
         None => catch_unwind(AssertUnwindSafe(|| run_trial(engine, source)))
-            .map_err(schism_core::invariant::pass_on)
+            .map_err(schism_base::invariant::pass_on)
             .unwrap_or_default(),
     };
     let delay = engine.subject.replication_delay;

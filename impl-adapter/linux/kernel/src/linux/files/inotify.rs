@@ -146,7 +146,7 @@ impl Kernel {
         let place = self.find_place(WORKING_DIRECTORY, path, flags)?;
         let file = self.describe_for_watchers(&place)?;
         self.check_volume_access(&place.path, libc::R_OK)?;
-        if self.boot.has(crate::version::KernelBehaviour::SharedAttributes) {
+        if self.boot.has(schism_base::kernel_version::KernelBehaviour::SharedAttributes) {
             self.report_shared_use(&place.path, crate::SharedUseKind::Listing);
         }
         if has(libc::IN_ONLYDIR) && file.kind != IN_ISDIR {

@@ -5,7 +5,7 @@ use crate::linux::descriptors::{Body, Descriptor, ObjectId};
 use crate::linux::processes::Id;
 use crate::linux::threads::Wait;
 use crate::linux::{CallResult, Kernel, NEVER, fail};
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use crate::volume::SharedLock;
 use libc::{EBADF, EINVAL};
 use schism_linux_trap::{Pointer, plain_struct};

@@ -13,7 +13,7 @@ use crate::linux::descriptors::ObjectId;
 use crate::linux::used_files::FileUse;
 use crate::linux::{CallResult, Kernel, fail, unsupported};
 use crate::survivors::CopyOrigin;
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use libc::ENOENT;
 use rustix::fs::{Access, Mode, Stat};
 use schism_files_core::Ownership;

@@ -9,7 +9,7 @@ use crate::linux::credentials::{
 };
 use crate::linux::descriptors::Descriptor;
 use crate::linux::{CallResult, Kernel, fail};
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use libc::{S_IFDIR, S_IFMT, S_IFREG, S_ISGID, S_ISUID, S_IXGRP};
 use schism_files_core::{ContainerMark, Operation, Ownership};
 use schism_linux_trap::Pointer;

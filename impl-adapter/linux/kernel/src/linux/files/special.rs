@@ -14,7 +14,7 @@ use crate::linux::io::Device;
 use crate::linux::processes::Id;
 use crate::linux::warm_starts::{HOOK_FOLDER, HOOKS};
 use crate::linux::{CallResult, Kernel, report_hidden};
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use process::Task;
 use std::fmt::Display;
 use std::os::unix::fs::FileExt;

@@ -8,7 +8,7 @@ use crate::linux::clock::Timespec;
 use crate::linux::descriptors::{Body, ObjectId};
 use crate::linux::{Kernel, emit};
 use crate::survivors::{Doubt, Survivors, TemporaryFile};
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use crate::{Boot, Output};
 use rustix::fs::{CWD, FileType, Mode};
 use schism_files_core::{ContainerMark, Disk, Image, Operation, Ownership, ROOT};

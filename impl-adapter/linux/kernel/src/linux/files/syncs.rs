@@ -7,7 +7,7 @@ use crate::linux::clock::Clock;
 use crate::linux::descriptors::{Descriptor, ObjectId, OpenFlags};
 use crate::linux::threads::Wait;
 use crate::linux::{CallResult, Kernel, MILLISECOND, emit, fail};
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use crate::{FileEffect, Nanoseconds, Output};
 use schism_files_core::Operation;
 use std::ops::Range;

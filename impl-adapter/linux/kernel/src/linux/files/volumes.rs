@@ -9,7 +9,7 @@ use super::paths::{AtFlags, DELETED, Follow, as_path};
 use crate::linux::clock::Clock;
 use crate::linux::descriptors::{Body, Descriptor, ObjectId};
 use crate::linux::{CallResult, Kernel, emit, emit_after_files, unsupported};
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use crate::volume::{Edit, SharedLock};
 use crate::{Output, SharedUseKind, VolumeChange};
 use schism_linux_trap::Pointer;

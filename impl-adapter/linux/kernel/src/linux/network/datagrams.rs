@@ -10,7 +10,7 @@ use crate::linux::sockets::{Socket, SocketState};
 use crate::linux::transfer::{Control, MessageFlags, Outgoing, Received, parse_controls};
 use crate::linux::{CallResult, Kernel, emit, fail, unsupported};
 use crate::packet::Marks;
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use crate::{Output, Packet};
 use libc::*;
 use schism_linux_trap::{Errno, bytes_of, from_bytes};

@@ -2,7 +2,7 @@
 //! of any libc, Go's and Java's. So all of them meet the faults of lookups.
 
 use crate::linux::{Kernel, NEVER, report_hidden};
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use crate::{Nanoseconds, Packet, node_at};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

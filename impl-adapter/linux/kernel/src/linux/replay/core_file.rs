@@ -2,7 +2,7 @@
 
 use super::cursor::Cursor;
 use super::libraries::{self, export};
-use super::result_file;
+use schism_base::result_file;
 use crate::linux::debug_protocol::{Mapping, ProcessState, user_registers};
 use crate::linux::loader::{Header, Segment};
 use libc::{PF_R, PF_W, PF_X, PROT_EXEC, PROT_READ, PROT_WRITE};

@@ -5,7 +5,7 @@ use crate::judge::test_support::{Run, at};
 use schism_core::expectation::{
     ClusterView, Expectation, ExpectationLog, NodeStatus, StatusChange,
 };
-use schism_core::fact::{Fact, FactRecord, NodeSet};
+use schism_reference::fact::{Fact, FactRecord, NodeSet};
 use schism_core::schedule::{Action, Schedule};
 use schism_history::history::{Moment, Operation};
 use schism_history::id::{ClientId, NodeId, RequestId};
@@ -198,7 +198,7 @@ fn only_writes_sent_and_answered_in_time_count() {
 #[test]
 fn catching_up_refers_to_the_commits_at_the_start() {
     let mut run = RunBuilder::new();
-    let entry = schism_core::fact::Entry { term: 1, digest: 0, request: None };
+    let entry = schism_reference::fact::Entry { term: 1, digest: 0, request: None };
     run.told(10, 1, Fact::Committed { index: 3 });
     run.told(40, 1, Fact::Committed { index: 9 });
     run.told(60, 3, Fact::Applied { index: 3, entry, effective: true });

@@ -4,7 +4,7 @@
 use super::{Membership, MembershipBounds};
 use crate::judge::Property;
 use crate::judge::test_support::Run;
-use schism_core::fact::{Fact, FactRecord};
+use schism_reference::fact::{Fact, FactRecord};
 use schism_core::fault::FaultKind;
 use schism_history::id::NodeId;
 use schism_history::spec::group::Group;

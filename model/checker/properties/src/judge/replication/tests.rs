@@ -4,8 +4,9 @@
 use super::Reference;
 use crate::judge::Property;
 use crate::judge::test_support::Run;
-use schism_core::fact::Fact::{self, Acked, Appended, Applied, Booted, Committed, Elected, Term};
-use schism_core::fact::{Config, Entry, FactRecord};
+use schism_reference::fact::Fact;
+use schism_reference::fact::Fact::{Acked, Appended, Applied, Booted, Committed, Elected, Term};
+use schism_reference::fact::{Config, Entry, FactRecord};
 use schism_history::history::{History, Moment, Operation, Outcome};
 use schism_history::id::{ClientId, NodeId, RequestId};
 use schism_history::spec::kv::{Answer, Put, PutGet};

@@ -1,14 +1,14 @@
 //! Raises the warnings about rules of Raft that other correct protocols may break.
 
 use super::logs::{Log, logs};
-use schism_core::fact::{Fact, FactRecord};
+use schism_reference::fact::{Fact, FactRecord};
 use schism_core::node::Node;
 use schism_core::warning::{Warning, WarningKind};
 use schism_history::time::Time;
 use schism_recording::idle_periods::IDLE_MIN;
 use schism_recording::observation::observe;
 use schism_recording::trace::{Remarks, Trace};
-use schism_reference::log_checker::departures::{Departure, LogEnd, find_departures};
+use schism_reference::log_checker::departures::{Departure, DepartureKind, LogEnd, find_departures};
 use std::collections::BTreeSet;
 
 /// Adds the warnings that follow from the facts of a run with `nodes` nodes, which ends `now`.
@@ -20,10 +20,10 @@ pub fn add_protocol_warnings<N: Node>(trace: &mut Trace<N>, nodes: u32, now: Tim
             continue;
         }
         let departures = find_departures(log.new_checker(nodes), log.facts);
-        checked.extend(departures.checked);
+        checked.extend(departures.checked.iter().copied().map(warning_kind));
         checked.extend((!calm_periods.is_empty()).then_some(WarningKind::UnstableLeader));
         let of_steps =
-            departures.found.iter().map(|(record, it)| (it.kind(), *record, describe(*it)));
+            departures.found.iter().map(|(record, it)| (warning_kind(it.kind()), *record, describe(*it)));
         let of_periods =
             calm_periods.iter().filter_map(|period| find_unstable_leader(log, nodes, *period));
         for (kind, record, text) in of_steps.chain(of_periods) {
@@ -36,6 +36,14 @@ pub fn add_protocol_warnings<N: Node>(trace: &mut Trace<N>, nodes: u32, now: Tim
     }
     trace.remarks.warnings.extend(warnings);
     trace.remarks.checked_warnings.extend(checked);
+}
+
+fn warning_kind(kind: DepartureKind) -> WarningKind {
+    match kind {
+        DepartureKind::StaleVote => WarningKind::StaleVote,
+        DepartureKind::OldTermCommit => WarningKind::OldTermCommit,
+        DepartureKind::OverlappingChange => WarningKind::OverlappingChange,
+    }
 }
 
 /// A sentence that follows the name of the node.

@@ -4,7 +4,7 @@
 use super::moves::Move;
 use super::{RunPath, SimulationModel, StateDetails};
 use crate::check::RunVerdict;
-use schism_core::fact::Fact;
+use schism_reference::fact::Fact;
 use schism_core::gauge::latest_values;
 use schism_core::node::Node;
 use schism_core::schedule::Schedule;

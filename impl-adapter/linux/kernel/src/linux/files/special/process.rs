@@ -10,7 +10,7 @@ use crate::linux::processes::{Id, Process};
 use crate::linux::scheduling::Scheduling;
 use crate::linux::system::{CLOCK_TICK, Limit};
 use crate::linux::threads::Thread;
-use crate::version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::PAGE;
 use std::os::unix::ffi::OsStrExt;
 

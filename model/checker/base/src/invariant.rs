@@ -1,8 +1,5 @@
 //! Asserts Schism's own invariants, in all builds. A broken one is a panic whose message has a fixed prefix. Code that
 //! catches panics must [pass it on](pass_on), so that it never becomes a verdict on the user's system.
-//!
-//! The model of real disks does not depend on the simulator, so its crate has a link to this file. The simulated kernel
-//! uses that copy.
 
 use std::any::Any;
 use std::fmt::Display;
@@ -13,7 +10,6 @@ const PREFIX: &str = "a bug in Schism: ";
 /// Like `assert!`, for a condition that holds whatever the user's system does. The message says what has happened
 /// instead, in one line.
 #[macro_export]
-#[doc(hidden)]
 macro_rules! invariant {
     ($holds:expr, $($message:tt)+) => {{
         let holds: bool = $holds;

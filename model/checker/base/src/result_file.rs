@@ -1,7 +1,7 @@
 //! Replaces a file that users keep only by a complete one, also if the disk is full or the process is killed.
 //!
 //! The new content goes to a draft beside the file, and the draft is then renamed. Symbolic links are followed, and the
-//! file keeps its permissions. The simulated kernel does not depend on this crate, so its crate has a link to this file.
+//! file keeps its permissions.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};

@@ -4,8 +4,7 @@
 //! It replaces entries in the executable's global offset table, through which all such calls go. Defining functions
 //! with the same names would affect every program that links this crate, and conflict with a user's own definitions.
 //!
-//! It works on x86-64 Linux with glibc, unless a static link or a sanitizer takes the calls out of that table. This crate
-//! is internal, and any release may change it. Use the crate `schism` instead.
+//! It works on x86-64 Linux with glibc, unless a static link or a sanitizer takes the calls out of that table.
 
 /// The thing that a call asks for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -4,8 +4,6 @@
 //!
 //! Add a behaviour only together with a stored failure that needs the old one. New calls and corrected errors
 //! apply to all versions.
-//!
-//! The kernel does not depend on the simulator, so its crate has a link to this file.
 
 /// For each version from 1, the format of the schedules that were saved on it. Older formats mean version 1.
 /// No release has written format 10.

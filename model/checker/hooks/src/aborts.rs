@@ -2,7 +2,7 @@
 //! another thread can still save the schedule that it was running. The process cannot go on, because the thread may hold
 //! locks of the allocator or the standard library. It also prints the message of a panic that a hook has held back.
 //!
-//! It works on Unix. This crate is internal, and any release may change it. Use the crate `schism` instead.
+//! It works on Unix.
 
 use std::sync::atomic::AtomicBool;
 

@@ -1,1 +1,0 @@
-../../../../../../model/checker/core/src/result_file.rs

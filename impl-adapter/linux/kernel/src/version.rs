@@ -1,1 +1,0 @@
-../../../../model/checker/core/src/kernel_version.rs
