@@ -7,10 +7,10 @@ use schism::check::{self, CheckReport};
 use schism::fault::{Fault, Target};
 use schism::history::{Operation, Outcome};
 use schism::schedule::{Action, Step, When};
-use schism::simulator::{Recording, execute};
 use schism::spec::kv::{Answer, Op, Put, PutGet};
 use schism::trace::End;
 use schism::{ClientId, Event, NodeId, Schedule, Time};
+use schism_simulator::{Recording, execute};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -88,7 +88,7 @@ fn a_check_without_cases_is_an_error() {
 #[test]
 fn a_test_without_regressions_passes_if_the_environment_asks_for_no_cases() {
     let test = std::thread::current().name().expect("a test has a name").to_owned();
-    if check::env_var("PROPTEST_CASES").as_deref() == Some("0") {
+    if schism::internal::env_var("PROPTEST_CASES").as_deref() == Some("0") {
         return schism::check(store(no_quirk)).nodes(1).run();
     }
     let mut child = std::process::Command::new(std::env::current_exe().expect("it is running"));

@@ -13,13 +13,10 @@ use std::path::{Path, PathBuf};
 
 mod checks;
 mod command_line;
-mod features;
 mod histories;
 mod json_values;
 mod live;
-mod members;
 mod models;
-mod paths;
 mod release_22b530b;
 mod release_37143d7d;
 mod release_97a570e;

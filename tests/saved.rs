@@ -389,7 +389,7 @@ fn a_file_whose_check_no_longer_works_guards_nothing() {
 
 #[test]
 fn a_replay_is_a_fix_only_with_the_facts_of_its_clause() {
-    use schism::reference::Clause::{OneLeader, SnapshotIsApplied};
+    use schism_reference::Clause::{OneLeader, SnapshotIsApplied};
     for (clause, expected) in [(OneLeader, [0, 0]), (SnapshotIsApplied, [3, 125])] {
         let text =
             format!("# target raft-rs\n# fails  reference: {}\nnodes 3 quiet", clause.name());

@@ -4,11 +4,11 @@
 
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use schism::check::{Cases, Check, RunVerdict};
-use schism::shrink::Shrinker;
-use schism::simulator::{Recording, execute};
 use schism::spec::kv::PutGet;
 use schism::{Event, Io, Nemesis, Node, Schedule, check};
 use schism_raft::{Config, raft_rs};
+use schism_search::shrink::Shrinker;
+use schism_simulator::{Recording, execute};
 use std::hint::black_box;
 use std::time::Duration;
 

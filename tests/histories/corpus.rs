@@ -6,7 +6,7 @@ use crate::cli::schism;
 #[test]
 #[ignore = "needs a folder of histories with a verdicts.tsv, named by HISTORIES"]
 fn external_histories_get_their_known_verdicts() {
-    let folder = schism::check::env_var("HISTORIES").expect("HISTORIES should name a folder");
+    let folder = schism::internal::env_var("HISTORIES").expect("HISTORIES should name a folder");
     let table = format!("{folder}/verdicts.tsv");
     let rows = std::fs::read_to_string(&table).expect("the table can be read").lines().count() - 1;
     let (code, out, err) = schism(&["history", "--expect", &table]);

@@ -7,9 +7,9 @@ use schism::fault::Nemesis;
 use schism::id::{NodeId, RequestId};
 use schism::node::{Event, Io};
 use schism::schedule::Timing;
-use schism::simulator::{Recording, execute};
 use schism::spec::kv::{Get, Put};
 use schism::trace::EventKind;
+use schism_simulator::{Recording, execute};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -4,8 +4,9 @@
 mod map;
 
 use map::{Bug, Replica, replicas};
-use schism::check::{CheckReport, CheckVerdict, External, RunVerdict};
+use schism::check::{CheckReport, CheckVerdict, RunVerdict};
 use schism::history::{Moment, Operation, Outcome};
+use schism::internal::External;
 use schism::judge::EventuallyConsistent;
 use schism::observation::observe;
 use schism::spec::counter::Counter;

@@ -6,9 +6,9 @@ use crate::nodes::{Behaviour, Payload, Store};
 use schism::check::{CheckVerdict, Cluster, ScenarioResult};
 use schism::metric::Metric;
 use schism::scenario::{gauge, millis, secs};
-use schism::simulator::{Recording, execute};
 use schism::spec::kv::{Op, Put};
 use schism::{Event, Io, Nemesis, NodeId, RequestId, Role, Schedule, Time, check};
+use schism_simulator::{Recording, execute};
 use std::collections::{BTreeMap, VecDeque};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

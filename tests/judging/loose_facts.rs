@@ -5,7 +5,6 @@ use schism::check::{Check, CheckReport, CheckVerdict};
 use schism::fact::{
     Accuracy, Entry, Fact, FactRecord, Field, NodeSet, ProtocolMessage, ReportedFact,
 };
-use schism::fact_reader::{FactReader, Record};
 use schism::judge::refines::{Model, RefinementResult};
 use schism::judge::replication::Reference;
 use schism::observation::{Observation, observe};
@@ -15,6 +14,7 @@ use schism::{Property, Trace, Verdict};
 use schism_protocols::Raft;
 use schism_raft::raft_rs::Server;
 use schism_raft::{Config, targets};
+use schism_recording::fact_reader::{FactReader, Record};
 use schism_test_scale::cases;
 
 const KINDS: [&str; 9] = [

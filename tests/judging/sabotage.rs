@@ -3,14 +3,15 @@
 //! on.
 
 use crate::nodes::{Payload, Quirk, Store, no_quirk, store};
-use schism::check::{Check, CheckVerdict, RunVerdict, Thoroughness};
+use schism::check::{Check, CheckVerdict, RunVerdict};
+use schism::internal::Thoroughness;
 use schism::judge::Property;
 use schism::observation::Observation;
-use schism::sabotage::Sabotage;
-use schism::sabotage::SabotageResult;
 use schism::verdict::Verdict;
 use schism::warning::{WarningKind, WarningLevel};
 use schism::{Event, Io, Nemesis, Node, check};
+use schism_core::sabotage::Sabotage;
+use schism_core::sabotage::SabotageResult;
 use schism_raft::{Config, raft_rs};
 
 fn sabotage_raft(claim: Nemesis) -> Vec<SabotageResult> {
@@ -110,7 +111,7 @@ fn a_short_pass_names_a_failure_under_duplicates() {
         check.settings().save = None;
         check.settings().sabotage = Thoroughness::Full;
         let tally = check.try_run(&mut |_| {}).expect("it can be checked").tally;
-        let text = schism::explain::summary("store", &tally, &claim, 1, "");
+        let text = schism_report::explain::summary("store", &tally, &claim, 1, "");
         Vec::from_iter(text.split_whitespace()).join(" ")
     };
     let fragile: Quirk = |event, io| {

@@ -1,8 +1,9 @@
 //! Tests which sabotages are noticed by a check of a correct store.
 
 use crate::nodes::{Behaviour, Store};
-use schism::check::{CheckReport, Thoroughness, check};
+use schism::check::{CheckReport, check};
 use schism::fault::Nemesis;
+use schism::internal::Thoroughness;
 use schism::node::{Event, Io};
 use schism::spec::kv::{Get, Put};
 use std::collections::BTreeMap;

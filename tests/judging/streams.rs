@@ -3,9 +3,9 @@
 use crate::isolated_check;
 use schism::check::{Check, CheckReport, CheckVerdict};
 use schism::judge::workload::Delivery::{self, AtLeastOnce, ExactlyOnce};
-use schism::saved_failure::SavedFailure;
 use schism::spec::stream::{Answer, Message, Op, Stream};
 use schism::{Event, Io, Nemesis, Node, NodeId, Time};
+use schism_search::saved_failure::SavedFailure;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -3,18 +3,17 @@
 use super::store::{LEADER, Registers, Store, boot, broken, correct};
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
-use schism::check::{
-    Check, CheckReport, CheckVerdict, Cluster, RunVerdict, Runner, ScheduleOf, schedules,
-};
-use schism::generate::Shape;
+use schism::check::{Check, CheckReport, CheckVerdict, Cluster, RunVerdict, ScheduleOf, schedules};
 use schism::history::Outcome;
+use schism::internal::Runner;
 use schism::observation::Observation;
-use schism::saved_failure;
 use schism::scenario::{Scenario, crash, gauge, leader, millis, partition, secs};
 use schism::spec::kv::{Answer, Get, Op, Put};
 use schism::verdict::{Failure, Violation};
 use schism::{Error, Metric, Nemesis, NodeId, Property, Trace, Verdict};
 use schism_history::consistency::ConsistencyModel;
+use schism_search::generate::Shape;
+use schism_search::saved_failure;
 use std::path::PathBuf;
 
 pub(super) fn report(check: Check<Store>) -> CheckReport {

@@ -77,7 +77,8 @@ fn target_files_are_read() {
 #[ignore = "needs python3"]
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 fn a_virtual_failure_of_a_target_file_is_replayed() -> Result<(), schism::Error> {
-    let saved = schism::saved_failure::read(&stored("9efb278/saved/store.toml/2ffe8e2c.schedule"))?;
+    let saved =
+        schism_search::saved_failure::read(&stored("9efb278/saved/store.toml/2ffe8e2c.schedule"))?;
     let check = System::read(stored("9efb278/programs/store.toml"), &[])?.simulate()?;
     let (result, _) = check.subject.replay(&saved);
     assert!(matches!(result, schism::check::ReplayResult::SameFailure(_)), "{result:?}");

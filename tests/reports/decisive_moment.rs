@@ -4,8 +4,8 @@ use crate::nodes::{Behaviour, Store};
 use schism::check::{CheckReport, check};
 use schism::fault::Nemesis;
 use schism::node::{Event, Io};
-use schism::saved_failure::SavedFailure;
 use schism::spec::kv::{Get, Put};
+use schism_search::saved_failure::SavedFailure;
 
 /// Registers that are written to disk, but never synced.
 struct Registers(Vec<u8>);

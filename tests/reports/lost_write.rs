@@ -5,9 +5,9 @@ use schism::check::{CheckReport, CheckVerdict, check};
 use schism::fault::Nemesis;
 use schism::id::{NodeId, RequestId};
 use schism::node::{Event, Io, Role};
-use schism::saved_failure::SavedFailure;
 use schism::spec::kv::{Get, Put};
 use schism::time::Time;
+use schism_search::saved_failure::SavedFailure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

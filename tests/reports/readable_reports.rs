@@ -3,7 +3,7 @@
 use crate::bad_input::TempFolder;
 use crate::cli::{schism, schism_with_input};
 use crate::nodes::{no_quirk, store};
-use schism::saved_failure::SavedFailure;
+use schism_search::saved_failure::SavedFailure;
 
 #[test]
 fn a_failed_scenario_names_its_cause_and_is_shrunk_and_saved() {

@@ -97,7 +97,7 @@ fn a_program_with_the_name_of_a_schedules_directory_is_not_its_target() {
     let text = "# target slow.toml\nnodes 1 quiet";
     write(&home, "store", "a program");
     write(&home, "saved/store/one.schedule", text);
-    let saved = schism::saved_failure::SavedFailure::parse(text);
+    let saved = schism_search::saved_failure::SavedFailure::parse(text);
     let file = home.0.join("saved/store/one.schedule");
-    assert_eq!(schism::saved_failure::relocated_target(&file, &saved), None);
+    assert_eq!(schism_search::saved_failure::relocated_target(&file, &saved), None);
 }

@@ -88,7 +88,7 @@ fn confirm_finds_what_the_regression_test_finds() {
 
 #[test]
 fn small_cases_confirm_a_fix_after_which_the_claim_of_progress_does_not_apply() {
-    let saved = schism::saved_failure::SavedFailure::parse(
+    let saved = schism_search::saved_failure::SavedFailure::parse(
         "# fails  available: the healthy nodes take no writes\n# trace  01\n# format 7
 # took   3 steps took effect\n# near   50 of 50 neighbours failed
 nodes 3 quiet survives crashes down:2

@@ -128,7 +128,7 @@ fn committed_regressions_fail_with_their_bugs_and_pass_without_them() {
     files.retain(|file| file.starts_with("proptest-regressions/mutant-"));
     assert!(files.len() >= 5, "{files:?}");
     for file in files {
-        let saved = schism::saved_failure::read(file.as_ref()).expect("it is valid");
+        let saved = schism_search::saved_failure::read(file.as_ref()).expect("it is valid");
         let name = saved.target.as_deref().and_then(|target| target.strip_prefix("mutant:"));
         let mutant = name.and_then(schism_raft::mutants::find).expect(&file);
         let (result, _) = targets::mutant_check(mutant, Config::default()).subject.replay(&saved);

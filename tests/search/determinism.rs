@@ -5,13 +5,13 @@
 use crate::nodes::store;
 use crate::{golden, isolated_check};
 use schism::check::CheckVerdict;
-use schism::generate::{Shape, generate};
-use schism::simulator::{Recording, execute};
 use schism::spec::kv::Put;
 use schism::spec::map::{Map, Op};
 use schism::trace::Digest;
 use schism::{Event, Nemesis, Schedule, Seed};
 use schism_raft::{Config, raft_rs};
+use schism_search::generate::{Shape, generate};
+use schism_simulator::{Recording, execute};
 use std::collections::BTreeSet;
 use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,15 +1,16 @@
 //! Tests of the cases that the generator makes for runners that declare a style and the forms of their
 //! faults.
 
-use schism::check::{Capabilities, Check, External, Runner, check_on};
+use schism::check::{Check, check_on};
 use schism::fault::{Fault, FaultKind, Target};
-use schism::generate::{CaseStyle, Focus, Routing, SteadyLoad};
+use schism::internal::{Capabilities, External, Runner};
 use schism::schedule::{Action, Anchor, When};
 use schism::seed::Draws;
 use schism::spec::kv::{Get, Op, Put, PutGet};
 use schism::time::Time;
 use schism::trace::{End, Recording};
 use schism::{Error, Nemesis, Schedule, Seed, Trace};
+use schism_search::generate::{CaseStyle, Focus, Routing, SteadyLoad};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

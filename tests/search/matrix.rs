@@ -111,7 +111,7 @@ fn lost_writes_are_counted() {
         let cases = cases.clone().within(Metric::LostWrites, limit).into_cases();
         let cases = cases.expect("it is valid");
         let schedule = text.parse().expect("it is a schedule");
-        let mut seen = schism::check::Evaluation::default();
+        let mut seen = schism::internal::Evaluation::default();
         cases.evaluate_schedule(&schedule, 0, &mut seen);
         let promise = seen.properties.iter().find(|promise| promise.name == "within rpo");
         promise.expect("it is judged").broken

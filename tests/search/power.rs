@@ -82,7 +82,7 @@ fn handovers_repeat_the_run_in_which_they_were_written() {
             assert_eq!(verdict, schism::check::RunVerdict::Held, "{schedule}");
             // The generator leaves out steps without effect, except for the last one.
             for step in trace.steps.iter().rev().skip(1) {
-                let is_armed = step.note.as_deref() == Some(schism::simulator::NOTE_NOT_TRIGGERED);
+                let is_armed = step.note.as_deref() == Some(schism_simulator::NOTE_NOT_TRIGGERED);
                 assert!(step.took_effect || is_armed, "{step:?}\n{schedule}");
             }
             assert_eq!(schedule.to_string().parse(), Ok(schedule));

@@ -1,10 +1,10 @@
 //! A search enumerates single faults and pairs before its random cases, and says truly how many it has covered.
 
 use crate::isolated_check;
-use schism::behaviour::{LevelCoverage, SmallCaseCoverage};
 use schism::check::{Check, CheckReport, CheckVerdict};
 use schism::spec::kv::{Get, Put, PutGet};
 use schism::{Event, Io, Nemesis, Node, Seed};
+use schism_recording::behaviour::{LevelCoverage, SmallCaseCoverage};
 use std::time::Duration;
 
 #[derive(Clone, Copy, PartialEq)]

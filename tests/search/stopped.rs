@@ -4,12 +4,12 @@
 use crate::bad_input::TempFolder;
 use crate::isolated_check;
 use crate::nodes::{Store, no_quirk, store};
-use schism::campaign::StopFlag;
 use schism::check::CheckVerdict;
 use schism::judge::Property;
 use schism::observation::Observation;
 use schism::verdict::{Failure, Violation};
 use schism::{Time, Verdict};
+use schism_core::campaign::StopFlag;
 
 /// Fails every run with operations, and requests the stop as soon as shrinking has left only a few.
 struct StopWhileShrinking(StopFlag);

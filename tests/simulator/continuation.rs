@@ -4,9 +4,9 @@ use super::events::Gossip;
 use crate::nodes::Store;
 use schism::schedule::Schedule;
 use schism::seed::Seed;
-use schism::simulator::{Recording, execute, execute_continuation};
 use schism::spec::kv::Op;
 use schism::trace::{EventKind, Trace};
+use schism_simulator::{Recording, execute, execute_continuation};
 
 const STEPS: &str = "nodes 3  quiet  survives partitions\n\
                      @20ms  isolate n3\n\

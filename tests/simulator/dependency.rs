@@ -4,11 +4,11 @@ use schism::check::{CheckVerdict, check};
 use schism::dependency::{Call, WithDependency, dependency};
 use schism::history::Outcome;
 use schism::schedule::Schedule;
-use schism::simulator::{Recording, execute};
 use schism::spec::kv::{Op, Put, PutGet};
 use schism::time::Time;
 use schism::trace::{End, Trace};
 use schism::{Event, Io, Nemesis, Node, NodeId};
+use schism_simulator::{Recording, execute};
 
 /// Passes requests on, and waits for the answers.
 struct Frontend {

@@ -1,9 +1,9 @@
 //! Tests of the step `echo`, with a node that shows what it has received.
 
 use crate::nodes::{Behaviour, Payload, Store};
-use schism::simulator::{Recording, execute};
 use schism::spec::kv::{Get, Put};
 use schism::{Event, Io, NodeId};
+use schism_simulator::{Recording, execute};
 
 /// Sends the key of each request to n2, and shows the keys that it got.
 struct Relay(Vec<u64>);

@@ -7,10 +7,10 @@ use schism::history::Outcome;
 use schism::id::{ClientId, NodeId};
 use schism::node::{Event, Io, Node, Role, Unreliable};
 use schism::schedule::{Action, Anchor, Schedule, Step, When};
-use schism::simulator::{Recording, execute};
 use schism::spec::kv::{Answer, Get, Op, Put, PutGet};
 use schism::time::Time;
 use schism::trace::{End, EventKind, Trace};
+use schism_simulator::{Recording, execute};
 use std::convert::identity;
 use std::time::Duration;
 

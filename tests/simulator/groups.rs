@@ -6,9 +6,9 @@ use schism::fact::{Entry, Field, ReportedFact};
 use schism::judge::replication::Reference;
 use schism::observation::observe;
 use schism::scenario::{Scenario, crash, secs};
-use schism::simulator::{Recording, execute};
 use schism::spec::kv::Put;
 use schism::{Event, Fact, Io, Nemesis, NodeId, Property, Role, Time, Trace, Verdict};
+use schism_simulator::{Recording, execute};
 use std::time::Duration;
 
 const GROUPS: [(&str, [u32; 3]); 2] = [("meta", [1, 2, 3]), ("Orders", [3, 4, 5])];
@@ -120,14 +120,15 @@ fn a_search_finds_the_bug_that_needs_a_fault_at_the_second_leader() {
 #[test]
 fn generated_faults_hit_the_leader_of_each_group() {
     let roles = run("nodes 5", &boot(false)).roles;
-    let shape = schism::generate::Shape {
+    let shape = schism_search::generate::Shape {
         nodes: 5,
         claim: Nemesis::new().crashes(),
         roles,
         ..Default::default()
     };
-    let generate =
-        |seed| schism::generate::generate::<schism::spec::kv::PutGet>(&shape, schism::Seed(seed));
+    let generate = |seed| {
+        schism_search::generate::generate::<schism::spec::kv::PutGet>(&shape, schism::Seed(seed))
+    };
     let cases: Vec<String> = (0..60).map(|seed| generate(seed).to_string()).collect();
     for (name, _) in GROUPS {
         let aimed = cases.iter().filter(|it| it.contains(&format!("crash leader@{name}"))).count();

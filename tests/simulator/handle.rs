@@ -95,7 +95,7 @@ fn a_failure_found_by_hand_can_be_shrunk_and_saved() {
     let folder = std::env::temp_dir().join(format!("schism-handle-{}", std::process::id()));
     let file = folder.join("by-hand.schedule");
     cluster.save(&file, "raft-rs-plain").expect("a temporary folder can be written");
-    let read = schism::saved_failure::read(&file).expect("it was just written");
+    let read = schism_search::saved_failure::read(&file).expect("it was just written");
     assert_eq!(read.target.as_deref(), Some("raft-rs-plain"));
     assert!(read.text.parse::<Schedule<Op>>().is_ok(), "{}", read.text);
     std::fs::remove_dir_all(&folder).expect("it was made above");

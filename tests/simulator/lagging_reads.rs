@@ -3,11 +3,11 @@
 use schism::check::{Check, CheckVerdict, check};
 use schism::fact::{Config, NodeSet};
 use schism::judge::consistency::ConsistencyModel;
-use schism::saved_failure::SavedFailure;
 use schism::spec::kv::PutGet;
 use schism::spec::kv_delete::PutGetDelete;
 use schism::spec::workload::{ListAppend, Set, Workload};
 use schism::{ClientId, Event, Fact, Io, Nemesis, Node, NodeId, Spec, Time};
+use schism_search::saved_failure::SavedFailure;
 use schism_test_scale::cases;
 use std::time::Duration;
 

@@ -6,9 +6,9 @@ use schism::fault::FaultKind;
 use schism::history::Outcome;
 use schism::node::{Event, Io};
 use schism::schedule::Schedule;
-use schism::simulator::{Op, Recording, execute};
 use schism::spec::kv::{Answer, Get, Put};
 use schism::trace::{LossCause, MessageFault, Trace};
+use schism_simulator::{Op, Recording, execute};
 use std::collections::BTreeMap;
 
 /// Sends each put to all other nodes, and appends what arrives. A get returns the values that

@@ -8,9 +8,9 @@ use schism::history::Outcome;
 use schism::id::{NodeId, SyncToken};
 use schism::node::{Event, Io};
 use schism::schedule::Schedule;
-use schism::simulator::{Op, Recording, execute};
 use schism::spec::kv::{Answer, Get, Put};
 use schism::trace::{EventKind, Trace};
+use schism_simulator::{Op, Recording, execute};
 use std::time::Duration;
 
 /// Appends bytes to a log and keeps the last one in a cell.
@@ -450,7 +450,7 @@ fn steps_and_claims_about_stored_data_round_trip_or_name_their_mistake() {
 
 #[test]
 fn generated_damage_is_only_what_the_claim_names() {
-    use schism::generate::{Shape, generate};
+    use schism_search::generate::{Shape, generate};
     let claim = "damage:flips:*.wal damage:revert".parse().expect("it is valid");
     let shape = Shape { claim, ..Shape::DEFAULT };
     let cases =

@@ -4,10 +4,10 @@ use super::events::{Gossip, HEARD, NOTHING, values};
 use crate::nodes::Store;
 use schism::history::Outcome;
 use schism::schedule::Schedule;
-use schism::simulator::{Recording, execute};
 use schism::spec::kv::{Answer, Op};
 use schism::time::Time;
 use schism::trace::{End, Trace};
+use schism_simulator::{Recording, execute};
 
 fn run(text: &str) -> Trace<Store> {
     let schedule: Schedule<Op> = text.parse().expect("it is written well");

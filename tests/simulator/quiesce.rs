@@ -6,8 +6,8 @@ use schism::fact::{Entry, Fact};
 use schism::id::NodeId;
 use schism::node::{Event, Io};
 use schism::schedule::Schedule;
-use schism::simulator::{Recording, execute};
 use schism::trace::End;
+use schism_simulator::{Recording, execute};
 use std::time::Duration;
 
 /// A mistake of n3, if not said otherwise.

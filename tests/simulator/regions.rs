@@ -2,9 +2,9 @@
 
 use crate::nodes::{Behaviour, Payload, Store};
 use schism::history::Outcome;
-use schism::simulator::{Recording, execute};
 use schism::spec::kv::{Get, Op, Put};
 use schism::{Event, Io, Nemesis, NodeId, RequestId, Schedule, Trace, check};
+use schism_simulator::{Recording, execute};
 use std::collections::BTreeMap;
 
 type Data = BTreeMap<u64, u64>;

@@ -1,12 +1,12 @@
 //! Tests of the timeline: when there was no leader and when faults were active, in milliseconds.
 
 use crate::nodes::{Behaviour, Store};
-use schism::fault_timeline::FaultTimeline;
 use schism::node::{Event, Io, Role};
 use schism::schedule::Schedule;
-use schism::simulator::{Recording, execute};
 use schism::spec::kv::Op;
 use schism::time::Time;
+use schism_recording::fault_timeline::FaultTimeline;
+use schism_simulator::{Recording, execute};
 use std::time::Duration;
 
 /// The node with id 1 leads from 100 ms after its start, no matter which other nodes are up. It
@@ -50,7 +50,7 @@ fn leaderless(text: &str) -> Vec<(u64, u64)> {
 }
 
 fn fault_intervals(text: &str) -> Vec<(&'static str, u64, u64)> {
-    let describe = |interval: &schism::fault_timeline::FaultInterval| {
+    let describe = |interval: &schism_recording::fault_timeline::FaultInterval| {
         (interval.kind.word(), ms(interval.span.from), ms(interval.span.until))
     };
     timeline(text).faults.iter().map(describe).collect()

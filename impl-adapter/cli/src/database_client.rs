@@ -1,12 +1,12 @@
 //! The target `database-client`: servers that keep all data in a database. It measures what a failing
 //! dependency costs the clients of a service.
 
-use schism::dependency::{Call, dependency};
-use schism::fault::FaultKind;
 use schism::history::Outcome;
 use schism::spec::kv::{Op, PutGet};
 use schism::{Event, Io, Nemesis, Node, NodeId, RequestId, check};
 use schism_commands::Cli;
+use schism_core::dependency::{Call, dependency};
+use schism_core::fault::FaultKind;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

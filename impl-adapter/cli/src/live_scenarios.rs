@@ -3,11 +3,11 @@
 //! A live cluster is idle most of the time, so several run in parallel, each on its own thread.
 
 use schism::check::Check;
-use schism::judge::MetricWithinLimit;
 use schism::{Error, Node};
 use schism_commands::{
     Cli, LiveOptions, LiveResult, LiveScenario, create_temp_folder, registers_as_json_lines,
 };
+use schism_properties::judge::MetricWithinLimit;
 use schism_protocols::Raft;
 use schism_real_time::cluster::Wire;
 use schism_real_time::cluster::runner::{self, HostedRun, Hosting};
@@ -118,12 +118,12 @@ fn save_run(
         "# {} on real sockets: {verdict}\n#\n# target  {}\n{}",
         play.name, play.target, play.text
     );
-    schism::result_file::write(&schedule, text)?;
+    schism_base::result_file::write(&schedule, text)?;
     let mut files = vec![("schedule", schedule)];
     let path = folder.join("history.jsonl");
     match history {
         Some((text, _)) => {
-            schism::result_file::write(&path, text)?;
+            schism_base::result_file::write(&path, text)?;
             files.push(("history", path));
         }
         // Remove the history of an earlier run, so that it isn't mistaken for this one's.

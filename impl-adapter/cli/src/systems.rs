@@ -128,7 +128,7 @@ pub(crate) fn save_history<S: Spec>(history: &History<S>) -> Vec<(&'static str, 
     let path = Path::new("target/schism/last-failure.jsonl");
     let written = path.parent().map_or(Ok(()), std::fs::create_dir_all);
     // The report is complete without this file.
-    match written.and_then(|()| schism::result_file::write(path, text)) {
+    match written.and_then(|()| schism_base::result_file::write(path, text)) {
         Ok(()) => vec![("history", path.to_owned())],
         Err(_) => Vec::new(),
     }

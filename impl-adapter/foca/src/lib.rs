@@ -2,7 +2,7 @@
 //! that contain known bugs ([`mutants`]).
 
 use schism::NodeId;
-use schism::fact::NodeSet;
+use schism_reference::fact::NodeSet;
 use std::fmt;
 use std::time::Duration;
 

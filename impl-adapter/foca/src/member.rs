@@ -8,11 +8,12 @@ use crate::codec::{self, Codec, MemberId};
 use crate::shared_state::{BroadcastReceiver, EventRng, SharedState};
 use crate::{Config, Status, Timer};
 use foca::{Foca, Notification, PeriodicParams, Runtime};
-use schism::expectation::ClusterView;
-use schism::fact::{self, Fact};
-use schism::node::Wire;
 use schism::spec::group::{Broadcast, Group, Join, Leave, Members, Op, Ret};
 use schism::{Event, Io, Node, NodeId, RequestId, Time};
+use schism_core::expectation::ClusterView;
+use schism_core::node::Wire;
+use schism_reference::fact;
+use schism_reference::fact::Fact;
 use std::fmt;
 use std::num::{NonZeroU8, NonZeroU32, NonZeroUsize};
 use std::rc::Rc;
@@ -86,7 +87,7 @@ impl Member {
         if config.joins_at_start {
             member.join(io);
         } else {
-            io.record_fact(schism::Fact::Member(schism::fact::MemberFact::Left));
+            io.record_fact(schism::Fact::Member(schism_reference::fact::MemberFact::Left));
         }
         member
     }

@@ -5,9 +5,10 @@
 use crate::codec::MemberId;
 use foca::{BroadcastHandler, Invalidates, Member, State};
 use rand::TryRng;
-use schism::fact::{self, MemberStatus, NodeSet};
 use schism::seed::Draws;
 use schism::{NodeId, Seed};
+use schism_reference::fact;
+use schism_reference::fact::{MemberStatus, NodeSet};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::convert::Infallible;

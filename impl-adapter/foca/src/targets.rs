@@ -4,13 +4,13 @@
 use crate::member::{self, Member, boot};
 use crate::{Config, mutants};
 use schism::check::Check;
-use schism::fault::FaultKind;
-use schism::judge::Membership;
-use schism::judge::membership::MembershipBounds;
-use schism::schedule::Timing;
 use schism::{Io, Nemesis, check};
 use schism_commands::mutant::register_mutant;
 use schism_commands::{Cli, Scenario, scenarios};
+use schism_core::fault::FaultKind;
+use schism_core::schedule::Timing;
+use schism_properties::judge::Membership;
+use schism_properties::judge::membership::MembershipBounds;
 use std::time::Duration;
 
 /// How long runs continue after their last step, so that all members notice a fault that comes

@@ -3,13 +3,13 @@
 use crate::Config;
 use crate::member::{Member, boot};
 use crate::targets::{bounds, load};
-use schism::fact::{Fact, MemberFact as Says, MemberStatus};
-use schism::judge::{Converges, Membership, Property};
-use schism::observation::observe;
-use schism::simulator::{Boot, Recording, execute};
 use schism::spec::group::Op;
 use schism::verdict::{Failure, Verdict};
 use schism::{NodeId, Schedule, Trace};
+use schism_properties::judge::{Converges, Membership, Property};
+use schism_recording::observation::observe;
+use schism_reference::fact::{Fact, MemberFact as Says, MemberStatus};
+use schism_simulator::{Boot, Recording, execute};
 
 const RECORDING: Recording = Recording {
     views: true,
@@ -101,7 +101,7 @@ fn reported_members_match_the_library() {
 #[test]
 fn each_member_receives_a_broadcast_once() {
     let trace = run("nodes 3  linger 2s\n@1s c0 -> n2 broadcast 81", Config::default());
-    let heard = |told: &&schism::fact::FactRecord| {
+    let heard = |told: &&schism_reference::fact::FactRecord| {
         told.fact == Fact::Member(Says::ReceivedBroadcast { value: 81 })
     };
     let mut who: Vec<u32> = trace.facts.iter().filter(heard).map(|told| told.node.0).collect();

@@ -5,8 +5,8 @@
 //! the name `foca`.
 
 use schism::check::Check;
-use schism::schedule::Timing;
 use schism::{Nemesis, Node};
+use schism_core::schedule::Timing;
 use std::time::Duration;
 
 pub mod v0_11;

@@ -7,10 +7,10 @@ mod store;
 
 use mutants::{Bug, MUTANTS};
 use schism::check::Check;
-use schism::fault::FaultKind;
 use schism::{Nemesis, check};
 use schism_commands::Cli;
 use schism_commands::mutant::register_mutant;
+use schism_core::fault::FaultKind;
 use server::Server;
 
 /// Adds the correct cluster and its mutants to a command line.

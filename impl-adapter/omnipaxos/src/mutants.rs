@@ -44,7 +44,7 @@ mod tests {
     use super::MUTANTS;
     use crate::cluster_check;
     use schism::check::RunVerdict;
-    use schism::saved_failure::SavedFailure;
+    use schism_search::saved_failure::SavedFailure;
 
     #[test]
     fn each_mutant_fails_its_known_schedule_and_the_correct_server_passes_it() {

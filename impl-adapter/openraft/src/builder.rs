@@ -105,7 +105,10 @@ where
             .with_files()
             .with_kernel()
             // openraft stores any greater vote that it hears of, also one that it has not granted.
-            .warning(schism::warning::WarningKind::StaleVote, schism::warning::WarningLevel::Allow)
+            .warning(
+                schism_core::warning::WarningKind::StaleVote,
+                schism_core::warning::WarningLevel::Allow,
+            )
     }
 }
 

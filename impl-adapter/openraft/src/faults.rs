@@ -1,7 +1,8 @@
 //! Declares the faults that mean less for an openraft application than for other simulated nodes.
 
-use schism::check::FaultSupport::{self, Full, Partial};
-use schism::fault::FaultKind;
+use schism::internal::FaultSupport;
+use schism::internal::FaultSupport::{Full, Partial};
+use schism_core::fault::FaultKind;
 
 pub(crate) const fn fault_support(kind: FaultKind) -> FaultSupport {
     match kind {

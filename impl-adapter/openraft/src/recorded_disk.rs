@@ -3,8 +3,9 @@
 //! The application writes to real files in a [`RecordedFolder`]. A [`Mirror`] repeats each recorded
 //! operation as an effect of [`Io::disk`], and computes the files with which the node starts again.
 
-use schism::node::Unreliable;
-use schism::{CallFaults, Io, Node};
+use schism::{Io, Node};
+use schism_core::disk::CallFaults;
+use schism_core::node::Unreliable;
 use schism_files::{Disk, Faults, Operation, RecordedFolder};
 use schism_files_mirror::Mirror;
 use std::cell::RefCell;

@@ -11,10 +11,11 @@ use openraft::entry::RaftPayload;
 use openraft::{
     CommittedLeaderId, LogId, Membership, RaftLogId, RaftTypeConfig, StoredMembership, Vote,
 };
-use schism::fact::{self, Config, NodeSet};
 use schism::seed::StableHasher;
 use schism::{Fact, NodeId, RequestId};
 use schism_files::Operation;
+use schism_reference::fact;
+use schism_reference::fact::{Config, NodeSet};
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;

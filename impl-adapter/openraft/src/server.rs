@@ -14,12 +14,12 @@ use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use openraft::{
     AsyncRuntime, Config, Raft, RaftMetrics, RaftTypeConfig, ServerState, SnapshotPolicy,
 };
-use schism::expectation::ClusterView;
-use schism::fact::NodeSet;
 use schism::history::Outcome;
-use schism::node::Unreliable;
 use schism::spec::kv::PutGet;
 use schism::{Event, Fact, Io, Nemesis, Node, NodeId, RequestId, Role, Spec, Time, TimerId};
+use schism_core::expectation::ClusterView;
+use schism_core::node::Unreliable;
+use schism_reference::fact::NodeSet;
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,7 @@
 //! Runs the application's storage on a real tokio runtime. Each call runs to its end within one
 //! event of the simulator, whatever threads it uses.
 
-use schism::node::Unreliable;
+use schism_core::node::Unreliable;
 use std::cell::RefCell;
 use std::future::Future;
 use std::io;

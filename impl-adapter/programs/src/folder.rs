@@ -1,7 +1,7 @@
 //! Chooses the folders in which clusters keep their files, and notices if they are full.
 
 use crate::platform;
-use schism::check::env_var;
+use schism::internal::env_var;
 use schism_real_time::new_folder_in;
 use std::io::{Error, Result};
 use std::path::{Path, PathBuf};

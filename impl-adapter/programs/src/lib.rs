@@ -7,7 +7,7 @@
 //!
 //! Users add the crate `schism-live`, which exports these modules.
 
-use schism::check::Capabilities;
+use schism::internal::Capabilities;
 use schism_real_time::runner::ESTIMATED_RUN_COST;
 use schism_real_time::{Task, cluster, lock, printable, random_secret};
 
@@ -38,7 +38,7 @@ pub fn declared_faults() -> [(&'static str, Capabilities); 4] {
     ]
 }
 
-const DIAGNOSIS: schism::check::Diagnosis = schism::check::Diagnosis {
+const DIAGNOSIS: schism::internal::Diagnosis = schism::internal::Diagnosis {
     find_difference: schism_linux_kernel::find_difference,
     exhausts_computer: schism_linux_kernel::exhausts_computer,
     with_cold_starts: schism_linux_kernel::with_cold_starts,

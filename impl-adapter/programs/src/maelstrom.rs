@@ -48,4 +48,4 @@ pub use workload::{Workload, WrongAnswer};
 
 /// The type parameter of checks and traces of a workload. The view of a node is its violation of the
 /// protocol, if there was one.
-pub type MaelstromNode<W> = schism::check::External<W, Option<ProtocolError>>;
+pub type MaelstromNode<W> = schism::internal::External<W, Option<ProtocolError>>;

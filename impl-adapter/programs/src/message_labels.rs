@@ -1,7 +1,7 @@
 //! Labels the messages between programs for the timeline of a report. A label is made from the text that the
 //! record has, which may be cut off.
 
-use schism::trace::MessageLabel;
+use schism_recording::trace::MessageLabel;
 use serde_json::Value;
 
 /// The label of a packet, or of a piece of data that has passed the proxy.

@@ -5,8 +5,8 @@ pub(crate) mod real_defects;
 mod telling_lines;
 
 use crate::{lock, printable};
-use schism::check::env_var;
-use schism::secrets::Secrets;
+use schism::internal::env_var;
+use schism_core::secrets::Secrets;
 use schism_linux_node::Defect;
 use schism_real_time::runner::program_watch::START_MARK;
 use std::fs::{self, File};

@@ -33,12 +33,12 @@ pub use system::System;
 pub use workload::JsonSpec;
 
 /// The type parameter of checks and traces of a system of processes.
-pub type Process = schism::check::External<PutGet>;
+pub type Process = schism::internal::External<PutGet>;
 
 /// The type parameter of checks of a system in virtual time.
-pub type SimulatedProcess = schism::any_node::AnyNode;
+pub type SimulatedProcess = schism_search::any_node::AnyNode;
 
 /// The value of [`type@Process`], for `check(|_| Process)`.
 #[doc(hidden)]
 #[expect(non_upper_case_globals, reason = "programs use `Process` like a unit struct")]
-pub const Process: Process = schism::check::External(std::marker::PhantomData);
+pub const Process: Process = schism::internal::External(std::marker::PhantomData);

@@ -1,9 +1,9 @@
 //! Watches the trials of programs in virtual time: says where a slow one is busy, ends it at its limit, and keeps its
 //! logs.
 
-use schism::campaign::is_cancelled;
-use schism::check::{Stopwatch, TrialLimit};
-use schism::warning::{Survey, WarningKind};
+use schism::internal::{Stopwatch, TrialLimit};
+use schism_core::campaign::is_cancelled;
+use schism_core::warning::{Survey, WarningKind};
 use schism_linux_kernel::Frame;
 use schism_linux_kernel::sampling::{Sample, with_sampler};
 use std::cell::RefCell;

@@ -1,14 +1,14 @@
 //! Gives a runner of programs the types of a workload. The runner itself sees only erased operations, so it is
 //! compiled once for all workloads.
 
-use schism::any_node::{AnySpec, Conversion, erase, restore};
-use schism::check::{Capabilities, External, Runner};
-use schism::generate::Shape;
 use schism::history::History;
+use schism::internal::{Capabilities, External, Runner};
 use schism::seed::Draws;
-use schism::simulator::Recording;
 use schism::verdict::{Failure, Violation};
 use schism::{Error, Nemesis, Schedule, Spec, Trace};
+use schism_search::any_node::{AnySpec, Conversion, erase, restore};
+use schism_search::generate::Shape;
+use schism_simulator::Recording;
 use std::fmt::Debug;
 use std::path::PathBuf;
 

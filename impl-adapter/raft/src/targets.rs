@@ -4,13 +4,13 @@
 use crate::Config;
 use crate::mutants::{self, Mutant};
 use crate::raft_rs::{self, Server, membership};
-use schism::availability::{Adversity, Availability, Guarantee};
 use schism::check::Check;
-use schism::judge::Available;
-use schism::warning::{WarningKind, WarningLevel};
 use schism::{Nemesis, check};
 use schism_commands::mutant::register_mutant;
 use schism_commands::{Cli, Scenario, scenarios};
+use schism_core::availability::{Adversity, Availability, Guarantee};
+use schism_core::warning::{WarningKind, WarningLevel};
+use schism_properties::judge::Available;
 use schism_protocols::Raft;
 use schism_protocols::raft::coverage::Coverage;
 use std::time::Duration;

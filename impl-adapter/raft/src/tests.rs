@@ -4,19 +4,19 @@
 use crate::raft_rs::{Server, boot};
 use crate::targets::WRITE_TIME_LIMIT;
 use crate::{Config, Status};
-use schism::fact::Fact;
-use schism::fault::Fault;
-use schism::generate::{Shape, generate};
 use schism::history::Outcome;
-use schism::judge::{Available, Converges, Linearizable, NoPanic, Property, Terminates};
-use schism::observation::observe;
-use schism::reference::FastLogChecker;
-use schism::schedule::Action;
-use schism::simulator::{Recording, execute};
 use schism::spec::map::{Map, Ret};
-use schism::trace::{End, EventKind, Trace};
 use schism::verdict::{Failure, Verdict};
 use schism::{Nemesis, Node, NodeId, Schedule, Seed};
+use schism_core::fault::Fault;
+use schism_core::schedule::Action;
+use schism_properties::judge::{Available, Converges, Linearizable, NoPanic, Property, Terminates};
+use schism_recording::observation::observe;
+use schism_recording::trace::{End, EventKind, Trace};
+use schism_reference::FastLogChecker;
+use schism_reference::fact::Fact;
+use schism_search::generate::{Shape, generate};
+use schism_simulator::{Recording, execute};
 use schism_test_scale::cases;
 
 mod async_storage;
@@ -112,7 +112,7 @@ fn three_nodes_elect_one_leader_and_serve_every_operation_through_any_node() {
 fn healthy_clusters_pass_on_slow_links_and_across_regions() {
     use crate::targets::{raft_check, raft_claim, raft_config};
     use schism::check::RunVerdict;
-    use schism::schedule::Timing;
+    use schism_core::schedule::Timing;
     use std::time::Duration;
 
     for name in ["raft-rs", "raft-rs-async", "raft-rs-tight"] {
@@ -380,8 +380,9 @@ fn a_stalled_leader_still_leads_and_answers_later() {
     let trace = run_with_low_limits(text);
     let leader = leaders(&trace)[0].1;
     let applied = |leads: bool| {
-        let second =
-            |told: &&schism::fact::FactRecord| matches!(told.fact, Fact::Applied { index: 2, .. });
+        let second = |told: &&schism_reference::fact::FactRecord| {
+            matches!(told.fact, Fact::Applied { index: 2, .. })
+        };
         let mut facts = trace.facts.iter().filter(second);
         facts.find(|told| (told.node == leader) == leads).map(|told| told.time)
     };

@@ -5,8 +5,10 @@ use crate::Config;
 use crate::hooks::Hooks;
 use crate::raft_rs::{Server, boot};
 use crate::tracing_logger::logger;
-use schism::check::{Check, CheckReport, CheckVerdict, Thoroughness};
-use schism::{Error, Nemesis, Seed, check, tour};
+use schism::check::{Check, CheckReport, CheckVerdict};
+use schism::internal::Thoroughness;
+use schism::internal::tour;
+use schism::{Error, Nemesis, Seed, check};
 
 const BUG: &str = "a leader answers reads without asking a quorum";
 

@@ -11,12 +11,12 @@ use crate::runner::state::{ClusterState, DownCause};
 use crate::transport::transport_closed;
 use crate::{FaultyTransport, Task, Transport};
 use schism::check::Check;
-use schism::fault::{Fault, LinkFault, Overflow};
 use schism::history::Outcome;
-use schism::schedule::Action;
-use schism::simulator::hosted_node::{BootContext, HostEffect, HostedNode};
-use schism::simulator::{LinkState, Op, Recording, Ret};
 use schism::{ClientId, Event, Node, NodeId, Role, Schedule, Seed, Time};
+use schism_core::fault::{Fault, LinkFault, Overflow};
+use schism_core::schedule::Action;
+use schism_simulator::hosted_node::{BootContext, HostEffect, HostedNode};
+use schism_simulator::{LinkState, Op, Recording, Ret};
 use std::collections::{BTreeMap, VecDeque};
 use std::io::Result;
 use std::path::Path;
@@ -39,7 +39,7 @@ mod timers;
 
 pub use host_stall::HostStall;
 pub use node_files::NodeFiles;
-pub use schism::node::Wire;
+pub use schism_core::node::Wire;
 
 /// Settings of a live run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -439,7 +439,7 @@ pub fn unsupported_reason<Op>(schedule: &Schedule<Op>) -> Option<String> {
 fn is_supported(fault: &Fault) -> bool {
     match fault {
         Fault::Crash { point, .. } => point.is_none(),
-        Fault::Region { .. } => fault.kind() != Some(schism::fault::FaultKind::PowerLoss),
+        Fault::Region { .. } => fault.kind() != Some(schism_core::fault::FaultKind::PowerLoss),
         Fault::Link { what: LinkFault::Narrow { overflow, .. }, .. } => {
             *overflow != Overflow::DropOldest
         }

@@ -79,7 +79,7 @@ pub fn printable(text: &str) -> String {
     // Line by line, because a sequence that never ends would hide the rest.
     let clean = |line: &str| {
         let line = anstream::adapter::strip_str(line.trim_end_matches('\r')).to_string();
-        schism::explain::printable(&line).replace('\t', " ")
+        schism_report::explain::printable(&line).replace('\t', " ")
     };
     text.split('\n').map(clean).collect::<Vec<String>>().join("\n")
 }

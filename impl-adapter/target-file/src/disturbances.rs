@@ -1,6 +1,6 @@
 //! The names and arguments of the disturbances that real processes can have.
 
-use schism::fault::HostFault;
+use schism_core::fault::HostFault;
 use schism_files_tracer::CallError;
 use std::ops::RangeInclusive;
 

@@ -2,8 +2,9 @@
 
 use super::disturbances;
 use schism::Nemesis;
-use schism::check::FaultSupport::{self, Full, Impossible, Partial};
-use schism::fault::{
+use schism::internal::FaultSupport;
+use schism::internal::FaultSupport::{Full, Impossible, Partial};
+use schism_core::fault::{
     ClockFault, Disturbance, Fault, FaultKind, HostFault, LINK_RESETS, LinkFault, REMOVE_MEMBER,
     is_action_word, is_version_change,
 };
@@ -88,7 +89,7 @@ pub const fn supports(fault: &Fault) -> bool {
         Fault::Drop { .. }
         | Fault::Delay { .. }
         | Fault::AtFile { .. }
-        | Fault::Disk { what: schism::fault::DiskFault::FailsLater { .. }, .. }
+        | Fault::Disk { what: schism_core::fault::DiskFault::FailsLater { .. }, .. }
         | Fault::Stall { .. }
         | Fault::Preempt { .. }
         | Fault::Intercept(_)

@@ -8,7 +8,7 @@ mod names;
 mod tests;
 
 use archive::{Archive, Summary};
-use schism::check::env_var;
+use schism::internal::env_var;
 use schism_linux_kernel::ImageRoot;
 use serde::Deserialize;
 use sha2::{Digest, Sha256};

@@ -4,9 +4,9 @@
 //! answers, which are filled in when it is sent. So a step stays valid if the shrinker removes others.
 
 use schism::history::History;
-use schism::schedule::nearest_word;
 use schism::seed::{Draws, Seed};
 use schism::{ClientId, Spec};
+use schism_core::schedule::nearest_word;
 use serde_json::{Map, Value};
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -398,7 +398,7 @@ mod tests {
             let text = format!("nodes 1 quiet; @0ms c0 -> n1 {op}");
             let schedule: schism::Schedule<OwnOp> = text.parse().expect(&text);
             assert!(
-                matches!(&schedule.steps[0].action, schism::schedule::Action::Request { op: read, .. } if *read == op)
+                matches!(&schedule.steps[0].action, schism_core::schedule::Action::Request { op: read, .. } if *read == op)
             );
             seen.insert(op.to_string());
         }

@@ -1,8 +1,8 @@
 //! Finds the real files behind programs, and the passwords in them, so that a failure can be handed over.
 
 use crate::search_path::STANDARD_PATH;
-use schism::check::{SourceFiles, Sources, env_var};
-use schism::secrets::Secrets;
+use schism::internal::{SourceFiles, Sources, env_var};
+use schism_core::secrets::Secrets;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Read;

@@ -65,14 +65,14 @@ use document::{Document, Lookup};
 use errors::{KeyErrors, did_you_mean, invalid};
 use hyper::header::HeaderName;
 use keys::{RoleKeys, SystemKeys};
-use schism::availability::Availability;
-use schism::check::TimeKind;
-use schism::judge::consistency::ConsistencyModel;
-use schism::judge::workload::{Isolation, Level, Order};
-use schism::reference::Clause;
-use schism::schedule::parse_duration;
 use schism::spec::workload::Workload;
 use schism::{Error, Nemesis};
+use schism_core::availability::Availability;
+use schism_core::schedule::parse_duration;
+use schism_properties::judge::consistency::ConsistencyModel;
+use schism_properties::judge::workload::{Isolation, Level, Order};
+use schism_reference::Clause;
+use schism_search::saved_failure::TimeKind;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use topology::{BackupCommands, Failover};
@@ -96,7 +96,7 @@ pub enum Promise {
     },
     /// The invariants of the workload, such as the constant total of a bank.
     Invariants,
-    Delivers(schism::judge::workload::Delivery),
+    Delivers(schism_properties::judge::workload::Delivery),
 }
 
 const CLIENT_TIMEOUT: Duration = Duration::from_millis(500);

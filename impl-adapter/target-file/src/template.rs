@@ -3,8 +3,8 @@
 //! A command is split into words before its placeholders are filled in, and a path in the script of
 //! `sh -c` is quoted. So no character of a path has a special meaning.
 
-use schism::quote;
-use schism::schedule::nearest_word;
+use schism_core::quote;
+use schism_core::schedule::nearest_word;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

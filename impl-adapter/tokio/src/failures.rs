@@ -5,8 +5,9 @@
 //! nothing.
 
 use crate::program::{Notice, is_in_test};
-use schism::simulator::panic_site::{self, Frame};
 use schism_linux_kernel::{Output, guest};
+use schism_simulator::panic_site;
+use schism_simulator::panic_site::Frame;
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
 use std::panic::PanicHookInfo;

@@ -1,7 +1,7 @@
 //! Ends a search quickly if most of its runs do something that is not simulated, since that can take seconds to notice.
 //! A few such runs must not affect the others, or a failure could not be repeated after them.
 
-use schism::node::Unreliable;
+use schism_core::node::Unreliable;
 use std::panic::panic_any;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 

@@ -5,12 +5,12 @@ use crate::give_ups::{GiveUps, Life};
 use crate::journal::{BadRecovery, Journal};
 use crate::program::{Command, Notice, Start, decode, encode};
 use crate::{Message, Setup, Timer, View};
-use schism::kernel_version::KernelBehaviour;
-use schism::node::{RemotePanic, Unreliable};
 use schism::spec::Spec;
 use schism::verdict::Failure;
-use schism::warning::{Survey, SurveyScope, Warning, WarningKind};
 use schism::{ClusterView, Event, Fact, Io, Node, NodeId, Role};
+use schism_base::kernel_version::KernelBehaviour;
+use schism_core::node::{RemotePanic, Unreliable};
+use schism_core::warning::{Survey, SurveyScope, Warning, WarningKind};
 use schism_linux_kernel::{Boot, Input, Limits, Machine, Nanoseconds, Output, Step};
 use schism_linux_node::{
     Defect, Launch, NodeMachine, OutputScanner, Program, is_logging, log, refusal,
@@ -120,7 +120,7 @@ impl<S: Spec<Ret: DeserializeOwned>> Program<Service<S>> for Reports {
                 Err(error) => return Err(format!("recorded the invalid fact `{text}`: {error}")),
             },
             Notice::GroupRole { group, role, term } => {
-                io.group(&group).set_role(Role::named(schism::group::intern(&role), term));
+                io.group(&group).set_role(Role::named(schism_core::group::intern(&role), term));
             }
             Notice::GroupMembers(group, members) => io.group(&group).set_members(members),
             Notice::KnowsDisturbance(name) => self.disturbances.push(name),
@@ -262,11 +262,11 @@ impl<S: Spec<Ret: DeserializeOwned>> Node for Service<S> {
         self.machine.messages_at_exit(io)
     }
 
-    fn ip_packets(message: &Message) -> Vec<schism::simulator::IpPacket> {
+    fn ip_packets(message: &Message) -> Vec<schism_simulator::IpPacket> {
         schism_linux_node::ip_packets(message)
     }
 
-    fn tcp_segment(message: &Message) -> Option<schism::fault::Segment> {
+    fn tcp_segment(message: &Message) -> Option<schism_core::fault::Segment> {
         schism_linux_node::tcp_segment(message)
     }
 

@@ -1,9 +1,9 @@
 //! Carries the state that a node reports from its process to the properties.
 
 use crate::program::Notice;
-use schism::fact::NodeSet;
-use schism::fact_reader::intern;
 use schism::{ClusterView, Io, Node, NodeId, Role};
+use schism_recording::fact_reader::intern;
+use schism_reference::fact::NodeSet;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -6,9 +6,9 @@ use crate::mutants::Bug;
 use crate::quorum::Quorum;
 use crate::replica::{Replica, ReplicaMessage};
 use crate::spec::{Op, PARTITIONS, TopicLog};
-use schism::expectation::ClusterView;
-use schism::fact::NodeSet;
 use schism::{Event, Io, Node, NodeId, RequestId, Role, Time};
+use schism_core::expectation::ClusterView;
+use schism_reference::fact::NodeSet;
 use std::fmt;
 use std::time::Duration;
 

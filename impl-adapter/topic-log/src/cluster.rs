@@ -5,7 +5,7 @@ use crate::spec::{Op, PARTITIONS, PartitionId, Ret};
 use schism::NodeId;
 use schism::check::Cluster;
 use schism::history::Outcome;
-use schism::scenario::{gauge, millis};
+use schism_core::scenario::{gauge, millis};
 use std::time::Duration;
 
 /// Operations on topics. Topics are numbered from 1, and their partitions from 0; see [`PARTITIONS`].

@@ -3,8 +3,8 @@
 
 use crate::metadata::PartitionMetadata;
 use crate::mutants::Bug;
-use schism::fact::NodeSet;
 use schism::{NodeId, Time};
+use schism_reference::fact::NodeSet;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

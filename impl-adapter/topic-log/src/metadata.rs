@@ -5,7 +5,7 @@
 //! KIP-966, and of the model [`Isr`](schism_protocols::isr::Isr).
 
 use schism::NodeId;
-use schism::fact::NodeSet;
+use schism_reference::fact::NodeSet;
 
 /// The metadata of a partition. The first one is in force before any change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -5,11 +5,11 @@
 
 use crate::broker::{Broker, Message, Timer};
 use crate::metadata::PartitionMetadata;
-use schism::fact::NodeSet;
 use schism::history::Outcome;
 use schism::spec::map::{Cas, Get, Ret};
 use schism::{ClientId, Event, Io, Node, NodeId, RequestId};
 use schism_raft::raft_rs::{Server, boot};
+use schism_reference::fact::NodeSet;
 
 /// A node's part of the Raft group.
 pub(crate) struct Quorum {

@@ -14,8 +14,8 @@
 use crate::mutants::Bug;
 use crate::spec::PartitionId;
 use rivven_cluster::{Acks, PartitionReplication, ReplicationConfig};
-use schism::fact::NodeSet;
 use schism::{NodeId, RequestId};
+use schism_reference::fact::NodeSet;
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::{Pin, pin};

@@ -6,14 +6,14 @@ use crate::broker::{Broker, boot};
 use crate::mutants;
 use crate::targets::{SCENARIOS, topic_log_check};
 use schism::check::{Check, CheckReport, CheckVerdict, Cluster, RunVerdict};
-use schism::judge::Property;
-use schism::judge::refines::Refines;
-use schism::observation::observe;
-use schism::scenario::secs;
-use schism::simulator::{Boot, Recording, execute};
 use schism::verdict::Verdict;
 use schism::{Io, NodeId};
+use schism_core::scenario::secs;
+use schism_properties::judge::Property;
+use schism_properties::judge::refines::Refines;
 use schism_protocols::InSync;
+use schism_recording::observation::observe;
+use schism_simulator::{Boot, Recording, execute};
 
 /// Searches this number of cases, without saved failures and without the environment.
 fn hunt(mut check: Check<Broker>, cases: u64) -> CheckReport {

@@ -8,9 +8,9 @@ use crate::program::Program;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser};
-use schism::campaign::Shard;
-use schism::fault::Nemesis;
-use schism::metric::MetricLimit;
+use schism_core::campaign::Shard;
+use schism_core::fault::Nemesis;
+use schism_core::metric::MetricLimit;
 use schism_protocols::raft::Bounds;
 use std::ffi::OsString;
 use std::ops::RangeInclusive;
@@ -304,7 +304,7 @@ pub(crate) struct Check {
     /// such as "majority within 10s"
     /// [default: the target file's `available`]
     #[arg(long, value_name = "CLAIM", verbatim_doc_comment)]
-    pub available: Option<schism::availability::Availability>,
+    pub available: Option<schism_core::availability::Availability>,
     /// After a pass, check that the test can fail: plant
     /// bugs such as ignored syncs, and run as many cases
     /// again for each [default: a tenth as many]

@@ -4,12 +4,12 @@
 use crate::json::json_object;
 use crate::matrix::{describe_phases, recovery_score};
 use schism::check::CheckVerdict;
-use schism::experiment::{Experiment, IntervalFigures, Phases, RunProfile};
-use schism::explain::{Report, ReportTopic, format_duration, labelled};
-use schism::judge::metric_limit::{format_millis, format_percent};
-use schism::measurements::{Measurements, share};
-use schism::metric::{Bound, Metric, MetricLimit};
 use schism::time::micros;
+use schism_core::metric::{Bound, Metric, MetricLimit};
+use schism_properties::experiment::{Experiment, IntervalFigures, Phases, RunProfile};
+use schism_properties::judge::metric_limit::{format_millis, format_percent};
+use schism_properties::measurements::{Measurements, share};
+use schism_report::explain::{Report, ReportTopic, format_duration, labelled};
 use serde::Serialize;
 use std::time::Duration;
 

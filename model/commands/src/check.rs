@@ -18,15 +18,17 @@ use crate::target::{Entry, Target};
 use crate::time::Task;
 pub(crate) use invocation::Invocation;
 use outputs::Outputs;
-use schism::campaign::Shard;
-use schism::check::{CheckReport, CheckVerdict, Stopwatch, TimeKind};
-use schism::counterexample::PathStats;
+use schism::check::{CheckReport, CheckVerdict};
 use schism::error::Error;
-use schism::explain::{Report, ReportTopic, format_number};
-use schism::fault::FaultKind;
+use schism::internal::Stopwatch;
+use schism_core::campaign::Shard;
+use schism_core::fault::FaultKind;
 use schism_protocols::coverage_report;
 use schism_protocols::raft::coverage::{Coverage, CoverageRow};
 use schism_protocols::raft::{Bounds, Raft};
+use schism_report::explain::{Report, ReportTopic, format_number};
+use schism_search::counterexample::PathStats;
+use schism_search::saved_failure::TimeKind;
 use serde::{Serialize, Serializer};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -166,7 +168,7 @@ fn prepare_saving(save: &Path, jobs: &[Job<'_>], console: &mut Console<'_, '_>) 
     }
     let mut orphans = BTreeMap::new();
     for job in jobs {
-        for (file, message) in schism::saved_failure::orphans_near(&job.entry().name, save) {
+        for (file, message) in schism_search::saved_failure::orphans_near(&job.entry().name, save) {
             orphans.entry(file).or_insert(message);
         }
     }
@@ -239,7 +241,7 @@ impl Job<'_> {
         let (entry, saved) = match self {
             Job::Target(entry) => (entry, None),
             Job::Scenario(ScenarioRun { entry, scenario, .. }) => {
-                (entry, Some(schism::saved_failure::SavedFailure::parse(&scenario.text)))
+                (entry, Some(schism_search::saved_failure::SavedFailure::parse(&scenario.text)))
             }
         };
         let args = options.args;
@@ -589,11 +591,11 @@ fn sabotage_json(checked: &CheckReport) -> Vec<impl Serialize> {
     results.collect()
 }
 
-fn libraries_json(libraries: &[schism::behaviour::CodeReach]) -> Option<impl Serialize> {
+fn libraries_json(libraries: &[schism_recording::behaviour::CodeReach]) -> Option<impl Serialize> {
     (!libraries.is_empty()).then(|| libraries.iter().map(code_json).collect::<Vec<_>>())
 }
 
-fn code_json(code: &schism::behaviour::CodeReach) -> impl Serialize {
+fn code_json(code: &schism_recording::behaviour::CodeReach) -> impl Serialize {
     let areas = code.areas.iter().map(|area| {
         json_object! { name: area.name.clone(), functions: area.functions, reached: area.reached }
     });

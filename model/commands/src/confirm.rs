@@ -9,11 +9,11 @@ use crate::program::Program;
 use crate::run_store::{Presentation, RunStore};
 use crate::schedule_input::ScheduleInput;
 use crate::target::{Entry, Target};
-use schism::check::{
-    CheckReport, CheckVerdict, Confirmation, NeighbourStats, ReplayResult, TimeKind,
-};
+use schism::check::{CheckReport, CheckVerdict, ReplayResult};
 use schism::error::Error;
-use schism::explain::{Note, Report, ReportTopic, format_number};
+use schism::internal::{Confirmation, NeighbourStats};
+use schism_report::explain::{Note, Report, ReportTopic, format_number};
+use schism_search::saved_failure::TimeKind;
 use serde::Serialize;
 use std::time::Duration;
 

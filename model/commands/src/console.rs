@@ -5,11 +5,11 @@
 use anstream::{AutoStream, ColorChoice};
 use clap::builder::styling::{AnsiColor, Style};
 use indicatif::{ProgressDrawTarget, ProgressState, ProgressStyle};
-use schism::campaign::{ReplayRuns, StopFlag};
 use schism::check::CheckVerdict;
-use schism::check::internal::FAILED_SET_UP;
 use schism::error::Error;
-use schism::explain::{Report, format_number};
+use schism::internal::FAILED_SET_UP;
+use schism_core::campaign::{ReplayRuns, StopFlag};
+use schism_report::explain::{Report, format_number};
 use std::cell::Cell;
 use std::io::{ErrorKind, IsTerminal, Read, Write};
 use std::time::Duration;
@@ -281,7 +281,7 @@ pub(crate) fn colour_choices() -> [bool; 2] {
 
 /// The width that `COLUMNS` names, or else that of the terminal on standard output; 0 without one.
 pub(crate) fn terminal_columns() -> usize {
-    let named = schism::check::env_var("COLUMNS").and_then(|columns| columns.parse().ok());
+    let named = schism::internal::env_var("COLUMNS").and_then(|columns| columns.parse().ok());
     let measured = || terminal::Term::stdout().size_checked().map(|(_, columns)| columns.into());
     named.or_else(measured).unwrap_or_default()
 }

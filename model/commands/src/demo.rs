@@ -7,9 +7,10 @@ use crate::console::{CliError, Console, Exit};
 use crate::program::Program;
 use crate::run_store::Presentation;
 use crate::target::{Entry, Target};
-use schism::campaign::StopFlag;
 use schism::check::CheckVerdict;
-use schism::{quote, tour};
+use schism::internal::tour;
+use schism_core::campaign::StopFlag;
+use schism_core::quote;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 

@@ -7,7 +7,7 @@ use crate::console::{CliError, Console, Exit};
 use crate::list::push_section;
 use clap::{CommandFactory, Parser};
 use markdown::{Section, links, sections};
-use schism::saved_failure::is_target_file;
+use schism_search::saved_failure::is_target_file;
 use std::cmp::Reverse;
 
 mod former_topics;
@@ -223,7 +223,7 @@ impl<'m> Manual<'m> {
     fn nothing_found(&self, words: &[&str]) -> CliError {
         let topics: Vec<String> = self.pages().map(|(path, _)| topic_of_file(path)).collect();
         let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
-        let near = schism::schedule::nearest_word(&words.join("-"), &topics);
+        let near = schism_core::schedule::nearest_word(&words.join("-"), &topics);
         let near = near.map(|near| format!(": did you mean `{near}`?")).unwrap_or_default();
         CliError::new(format!(
             "the manual has nothing on `{}`{near}\nTo see all topics: schism docs",
@@ -280,5 +280,5 @@ fn excerpt(line: &str, word: &str) -> String {
     let found = all.iter().position(|other| other.to_lowercase().contains(word));
     let start = found.unwrap_or(0).saturating_sub(WORDS_BEFORE);
     let text = format!("{}{}", if start > 0 { "…" } else { "" }, all[start..].join(" "));
-    schism::quote::shorten(&text, WIDTH)
+    schism_core::quote::shorten(&text, WIDTH)
 }

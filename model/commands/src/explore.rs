@@ -9,12 +9,12 @@ use crate::program::Program;
 use crate::schedule_input::ScheduleInput;
 use crate::target::Entry;
 use crate::time::Task;
-use schism::campaign::StopFlag;
-use schism::check::TimeKind;
-use schism::explain::{format_count, format_duration, format_number, labelled};
 use schism::explorer::ExplorerPage;
 use schism_analyses::models::{MODELS, ModelEntry, PropertyFinding, SearchOptions, SearchReport};
+use schism_core::campaign::StopFlag;
 use schism_protocols::search::{ExplorationEnd, Progress};
+use schism_report::explain::{format_count, format_duration, format_number, labelled};
+use schism_search::saved_failure::TimeKind;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -87,7 +87,7 @@ fn find_model(name: &str, program: &Program) -> Result<&'static ModelEntry, CliE
 }
 
 fn unknown(what: &str, name: &str, known: &[&str], then: &str) -> CliError {
-    let near = schism::schedule::nearest_word(name, known);
+    let near = schism_core::schedule::nearest_word(name, known);
     let near = near.map(|near| format!(": did you mean `{near}`?")).unwrap_or_default();
     CliError::new(format!("unknown {what} `{}`{near}\n{then}", name.escape_debug()))
 }
@@ -321,7 +321,10 @@ fn serve_nodes(
         console.print(&format!("  broken    {broken}"))?;
         console.print(&format!("  opens at  {address}#/steps/{}", opened.path))?;
     } else if let Some(saved) = saved {
-        console.print(&format!("  held      this schedule {}", schism::explain::passes(saved)))?;
+        console.print(&format!(
+            "  held      this schedule {}",
+            schism_report::explain::passes(saved)
+        ))?;
     }
     explorer.serve().map_err(|error| CliError::new(format!("cannot listen: {error}")))?;
     Ok(Exit::Passed)

@@ -27,7 +27,7 @@ impl GeneratedPage {
     /// Replaces the generated part.
     pub(crate) fn write(&self, generated: &str) -> Result<(), CliError> {
         let text = format!("{}\n{}\n{}", self.before, generated.trim(), self.after);
-        schism::result_file::write(&self.path, text).map_err(|error| {
+        schism_base::result_file::write(&self.path, text).map_err(|error| {
             CliError::new(format!("cannot write {}: {error}", self.path.display()))
         })
     }

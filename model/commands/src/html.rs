@@ -2,7 +2,7 @@
 
 use crate::console::{CliError, Console};
 use crate::output_file::OutputFile;
-use schism::html_report::{Article, page};
+use schism_report::html_report::{Article, page};
 use std::path::Path;
 
 /// The file for the page.

@@ -6,7 +6,7 @@ use crate::args;
 use crate::console::{CliError, Console, Exit};
 use crate::list::push_section;
 use crate::program::Program;
-use schism::quote;
+use schism_core::quote;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -207,7 +207,7 @@ pub(crate) fn init(
     };
     let start = starts(cli).find(|start| start.name == kind).ok_or_else(|| {
         let kinds = kinds(cli);
-        let near = schism::schedule::nearest_word(kind, &kinds);
+        let near = schism_core::schedule::nearest_word(kind, &kinds);
         let near = near.map(|near| format!(": did you mean `{near}`?")).unwrap_or_default();
         let (kind, kinds) = (kind.escape_debug(), kinds.join(", "));
         CliError::new(format!("unknown kind `{kind}`{near}\nknown words are {kinds}"))

@@ -11,14 +11,14 @@ use crate::schedule_input::ScheduleInput;
 use crate::target::Target;
 use crate::time::Task;
 use schism::NodeId;
-use schism::any_node::{AnyNode, AnyOp};
 use schism::check::{Check, RunVerdict};
-use schism::explain::printable;
-use schism::fault::{Fault, KeptData};
-use schism::saved_failure::SavedFailure;
-use schism::schedule::{Action, Schedule};
-use schism::simulator::{Capture, DebugRequest, InspectedNode, Inspection};
 use schism::time::Time;
+use schism_core::fault::{Fault, KeptData};
+use schism_core::schedule::{Action, Schedule};
+use schism_report::explain::printable;
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_search::saved_failure::SavedFailure;
+use schism_simulator::{Capture, DebugRequest, InspectedNode, Inspection};
 use std::path::{Path, PathBuf};
 
 // Doc comments here are the text of `--help`.

@@ -4,12 +4,12 @@
 
 use crate::console::{CliError, Console};
 use crate::output_file::OutputFile;
-use schism::behaviour::{Account, Entry, LevelCoverage, SmallCaseCoverage, Topic};
 use schism::check::{CounterexampleSummary, ReplayResult};
-use schism::measurements::{DurationHistogram, Measurements};
-use schism::saved_failure::NeighbourResult;
 use schism::time::micros;
 use schism::verdict::Failure;
+use schism_properties::measurements::{DurationHistogram, Measurements};
+use schism_recording::behaviour::{Account, Entry, LevelCoverage, SmallCaseCoverage, Topic};
+use schism_search::saved_failure::NeighbourResult;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 //! `error`, because they count a skipped test as passed.
 
 use schism::check::CheckVerdict;
-use schism::quote;
+use schism_core::quote;
 
 /// One result.
 pub(crate) struct TestCase {

@@ -33,17 +33,17 @@ use mutant::Mutant;
 use output_guard::OutputGuard;
 use program::Program;
 use scenario::{LiveRunner, RegisteredScenario};
-use schism::campaign::StopFlag;
 use schism::check::{Check, check};
 use schism::error::Error;
-use schism::fault::Nemesis;
-use schism::node::{Io, Node};
-use schism::quote;
-use schism::saved_failure::is_target_file;
-use schism::simulator::invariant;
+use schism_base::invariant;
+use schism_core::campaign::StopFlag;
+use schism_core::fault::Nemesis;
+use schism_core::node::{Io, Node};
+use schism_core::quote;
 use schism_protocols::raft::Bounds;
 #[cfg(doc)]
 use schism_protocols::raft::coverage::Coverage;
+use schism_search::saved_failure::is_target_file;
 use std::ffi::OsString;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::Path;
@@ -131,7 +131,7 @@ pub struct Cli {
     /// Runs scenarios on real networks.
     live_runner: Option<Box<LiveRunner>>,
     /// The kinds of run outside of the simulator, by name, for `list faults`.
-    declared_faults: Vec<(String, schism::check::Capabilities)>,
+    declared_faults: Vec<(String, schism::internal::Capabilities)>,
     /// The target and the mutant for the demonstration, if not the first ones.
     demo: Option<(String, String)>,
     /// Whether to handle Ctrl-C and use colours, as a program of its own does.
@@ -198,7 +198,7 @@ impl Cli {
         mut self,
         name: &'static str,
         description: impl FnOnce() -> String + Send + 'static,
-        check: impl FnOnce() -> Check<schism::any_node::AnyNode> + Send + 'static,
+        check: impl FnOnce() -> Check<schism_search::any_node::AnyNode> + Send + 'static,
     ) -> Cli {
         let target = Box::new(move || target::Target(check().named(name)));
         let entry = Entry::lazy(name.to_owned(), Box::new(description), target);
@@ -545,7 +545,7 @@ impl Cli {
 
     /// An environment variable that replaces an option. Callers that pass their own streams have none.
     fn variable(&self, name: &str) -> Option<String> {
-        schism::check::env_var(name).filter(|_| self.is_process)
+        schism::internal::env_var(name).filter(|_| self.is_process)
     }
 
     /// A flag that Ctrl-C, SIGTERM and SIGHUP set. Commands that do not call this end at once.
@@ -624,7 +624,7 @@ impl Cli {
         let known: Vec<&str> = lower.iter().map(String::as_str).collect();
         let is_similar =
             |known: &&&str| !name.is_empty() && (known.contains(&name) || name.contains(**known));
-        let near = schism::schedule::nearest_word(&name, &known)
+        let near = schism_core::schedule::nearest_word(&name, &known)
             .or_else(|| known.iter().find(is_similar).copied())?;
         let index = known.iter().position(|known| *known == near)?;
         self.entries.get(index).map(|entry| entry.name.as_str())

@@ -7,16 +7,16 @@ use crate::json::{JsonOutput, VERSION, json_object};
 use crate::program::Program;
 use crate::scenario::{PREFIX, RegisteredScenario};
 use crate::target::Entry;
-use schism::check::{Capabilities, FaultSupport};
-use schism::explain::{format_count, labelled};
-use schism::fault::{FAULT_ALIASES, FaultKind, HostFault, OTHER_CLAIM_WORDS};
-use schism::judge::workload::Isolation;
-use schism::metric::{METRIC_DESCRIPTIONS, MINIMUM_DESCRIPTIONS};
-use schism::quote;
-use schism::reference::Clause;
-use schism::sabotage::Sabotage;
-use schism::warning::WarningKind;
+use schism::internal::{Capabilities, FaultSupport};
 use schism_analyses::models::MODELS;
+use schism_core::fault::{FAULT_ALIASES, FaultKind, HostFault, OTHER_CLAIM_WORDS};
+use schism_core::metric::{METRIC_DESCRIPTIONS, MINIMUM_DESCRIPTIONS};
+use schism_core::quote;
+use schism_core::sabotage::Sabotage;
+use schism_core::warning::WarningKind;
+use schism_properties::judge::workload::Isolation;
+use schism_reference::Clause;
+use schism_report::explain::{format_count, labelled};
 use serde::Serialize;
 use std::path::Path;
 
@@ -114,7 +114,7 @@ fn other_details(cli: &Cli, what: &str, program: &Program) -> Result<String, Cli
 
 fn unknown_topic(what: &str) -> CliError {
     let topics = TOPICS.map(|(topic, ..)| topic);
-    let near = schism::schedule::nearest_word(what, &topics);
+    let near = schism_core::schedule::nearest_word(what, &topics);
     let near = near.map(|near| format!(": did you mean `{near}`?")).unwrap_or_default();
     CliError::new(format!(
         "cannot list `{}`{near}\nknown words are {}, and the name of any target or scenario",
@@ -439,7 +439,8 @@ fn wrap_lines(text: &str, width: usize) -> String {
     let mut lines = Vec::new();
     for line in text.lines() {
         let indent = line.len() - line.trim_start().len();
-        let wrapped = schism::explain::wrapped(line.trim_start(), width.saturating_sub(indent));
+        let wrapped =
+            schism_report::explain::wrapped(line.trim_start(), width.saturating_sub(indent));
         lines.extend(wrapped.into_iter().map(|part| format!("{:indent$}{part}", "")));
     }
     lines.join("\n")

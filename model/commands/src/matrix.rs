@@ -18,18 +18,18 @@ use crate::target::{CaseRunner, Entry, RunSource};
 use crate::time::Task;
 use conclusions::Conclusions;
 use rows::{GROUPS, PlannedRow, measured};
-use schism::campaign::{self, CaseTimeout, Effort, StopFlag, StuckIn};
-use schism::check::{
-    CheckReport, CheckVerdict, ConstantFault, Evaluation, LOAD_DURATION, PropertyTally, Stopwatch,
-};
+use schism::check::{CheckReport, CheckVerdict};
 use schism::error::Error;
 use schism::evidence::Evidence;
-use schism::experiment::Experiment;
-use schism::explain::format_count;
-use schism::fault::FaultKind;
-use schism::html_report::Article;
-use schism::measurements::{Measurements, share};
+use schism::internal::{ConstantFault, Evaluation, LOAD_DURATION, PropertyTally, Stopwatch};
 use schism::time::micros;
+use schism_core::campaign;
+use schism_core::campaign::{CaseTimeout, Effort, StopFlag, StuckIn};
+use schism_core::fault::FaultKind;
+use schism_properties::experiment::Experiment;
+use schism_properties::measurements::{Measurements, share};
+use schism_report::explain::format_count;
+use schism_report::html_report::Article;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -3,10 +3,10 @@
 
 use crate::console::{CliError, Console};
 use crate::output_file::OutputFile;
-use schism::experiment::RunProfile;
-use schism::gauge::CLUSTER;
-use schism::scrape::Changes;
 use schism::{NodeId, Time};
+use schism_core::gauge::CLUSTER;
+use schism_properties::experiment::RunProfile;
+use schism_recording::scrape::Changes;
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;

@@ -2,7 +2,7 @@
 //! lost. An earlier result stays until the new one is complete.
 
 use crate::console::{CliError, Console};
-use schism::result_file;
+use schism_base::result_file;
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};

@@ -180,7 +180,8 @@ impl OutputGuard<'_> {
             scenarios.chain(self.values::<PathBuf>("file").into_iter().cloned()).collect();
         // Reading a pipe would take the schedule away from the command.
         for file in schedules.iter().filter(|file| file.is_file()) {
-            let target = schism::saved_failure::read(file).ok().and_then(|saved| saved.target);
+            let target =
+                schism_search::saved_failure::read(file).ok().and_then(|saved| saved.target);
             names.extend(target.map(|target| scenario::target_name(&target).to_owned()));
         }
         names

@@ -1,12 +1,12 @@
 //! `--perfetto`: writes the faults, the leaders and the requests of one run in the Trace Event Format
 //! of Chrome, which Perfetto opens. Its times are microseconds, like those of a run.
 
-use schism::any_node::{AnyNode, AnyOp};
-use schism::fault_timeline::Span;
 use schism::history::Outcome;
-use schism::schedule::Schedule;
-use schism::trace::{EventKind, Trace};
 use schism::{ClientId, NodeId, Time};
+use schism_core::schedule::Schedule;
+use schism_recording::fault_timeline::Span;
+use schism_recording::trace::{EventKind, Trace};
+use schism_search::any_node::{AnyNode, AnyOp};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
 //! Finds out how this program was started, so that the commands it prints work when pasted.
 
-use schism::check::env_var;
-use schism::explain::SuggestedCommand;
-use schism::quote;
+use schism::internal::env_var;
+use schism_core::quote;
+use schism_report::explain::SuggestedCommand;
 use std::ffi::OsString;
 use std::path::Path;
 

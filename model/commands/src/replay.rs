@@ -19,13 +19,15 @@ use crate::schedule_input::ScheduleInput;
 use crate::target::{Entry, Exports, RUNS, ReplayOutput, Target};
 use crate::time::Task;
 use difference::Comparison;
-use schism::campaign::{ReplayRuns, StopFlag};
-use schism::check::{CheckVerdict, ReplayResult, TimeKind};
+use schism::check::{CheckVerdict, ReplayResult};
 use schism::error::Error;
-use schism::explain::{self, Report, ReportTopic, format_count};
-use schism::metric::Metric;
-use schism::saved_failure::SavedFailure;
-use schism::trace::{ASSERTION_PROPERTY, LossCause, TEST_PROPERTY};
+use schism_core::campaign::{ReplayRuns, StopFlag};
+use schism_core::metric::Metric;
+use schism_recording::trace::{ASSERTION_PROPERTY, LossCause, TEST_PROPERTY};
+use schism_report::explain;
+use schism_report::explain::{Report, ReportTopic, format_count};
+use schism_search::saved_failure::SavedFailure;
+use schism_search::saved_failure::TimeKind;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -223,7 +225,7 @@ fn write_run_history(
         return Err(CliError::new(format!("cannot write {name}: {why}")));
     }
     let text = write_history(history, format, &|_| None);
-    schism::result_file::write(file, &text)
+    schism_base::result_file::write(file, &text)
         .map_err(|error| CliError::new(format!("cannot write {name}: {error}")))?;
     let operations = format_count(history.operations.len() as u64, "operation");
     let others = match left_out {

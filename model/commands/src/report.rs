@@ -61,7 +61,7 @@ pub(crate) fn report(
     if let Some(folder) = &args.corpus {
         match corpus::merge(&runs, folder, console) {
             Ok(count) => {
-                let schedules = schism::explain::format_count(count as u64, "schedule");
+                let schedules = schism_report::explain::format_count(count as u64, "schedule");
                 console
                     .print(&format!("  corpus    {schedules} written to {}", folder.display()))?;
             }

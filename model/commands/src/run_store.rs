@@ -4,9 +4,10 @@ use crate::Cli;
 use crate::args;
 use crate::console::{CliError, Console, Exit};
 use crate::registers_as_json_lines;
-use schism::check::{CheckReport, Settings};
-use schism::html_report::Article;
-use schism::run_folder::FinishedRun;
+use schism::check::CheckReport;
+use schism::internal::Settings;
+use schism::internal::run_folder::FinishedRun;
+use schism_report::html_report::Article;
 use serde::Serialize;
 use std::path::PathBuf;
 

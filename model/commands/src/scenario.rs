@@ -11,14 +11,15 @@ use crate::json::{json_object, measurements_json};
 use crate::program::Program;
 use crate::schedule_input::with_saved_options;
 use crate::target::Entry;
-use schism::campaign::{ReplayRuns, StopFlag};
-use schism::check::{CheckVerdict, KeptExpectations, ScenarioResult};
+use schism::check::{CheckVerdict, ScenarioResult};
 use schism::error::Error;
-use schism::experiment::RunProfile;
-use schism::explain::{Report, ReportTopic, format_number, labelled};
 use schism::history::History;
-use schism::metric::MetricLimit;
+use schism::internal::KeptExpectations;
 use schism::spec::Spec;
+use schism_core::campaign::{ReplayRuns, StopFlag};
+use schism_core::metric::MetricLimit;
+use schism_properties::experiment::RunProfile;
+use schism_report::explain::{Report, ReportTopic, format_number, labelled};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -154,7 +155,7 @@ impl Cli {
             return Err(error);
         }
         let known: Vec<&str> = self.scenarios.iter().map(|known| known.name.as_str()).collect();
-        let near = schism::schedule::nearest_word(name, &known);
+        let near = schism_core::schedule::nearest_word(name, &known);
         let near = near.map(|near| format!(": did you mean `{PREFIX}{near}`?"));
         Err(CliError::new(format!(
             "unknown scenario `{}`{}\nTo see all scenarios: {}",
@@ -172,7 +173,7 @@ impl Cli {
         program: &Program,
     ) -> Result<ScenarioRun<'_>, CliError> {
         let file = std::path::Path::new(path);
-        let saved = schism::saved_failure::read(file)?;
+        let saved = schism_search::saved_failure::read(file)?;
         let Some(target) = args.on.as_deref().or(saved.target.as_deref().map(target_name)) else {
             return Err(CliError::new(format!("{path} names no target; choose one with --on")));
         };

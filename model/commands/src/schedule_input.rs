@@ -7,10 +7,11 @@ use crate::options::with_judging_options;
 use crate::program::Program;
 use crate::scenario;
 use crate::target::Entry;
-use schism::explain::SuggestedCommand;
-use schism::quote;
-use schism::saved_failure::{self, SavedFailure};
-use schism::secrets::MASK;
+use schism_core::quote;
+use schism_core::secrets::MASK;
+use schism_report::explain::SuggestedCommand;
+use schism_search::saved_failure;
+use schism_search::saved_failure::SavedFailure;
 use std::path::Path;
 
 /// A schedule that was read.

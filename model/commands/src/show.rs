@@ -7,8 +7,8 @@ use crate::program::Program;
 use crate::scenario::{PREFIX, RegisteredScenario};
 use crate::{Cli, is_target_file};
 use schism::Error;
-use schism::saved_failure::SavedFailure;
-use schism::schedule::with_version;
+use schism_core::schedule::with_version;
+use schism_search::saved_failure::SavedFailure;
 use std::path::Path;
 
 /// Returns the resolved form of a target file or its errors, and a JSON object that describes either.
@@ -71,7 +71,7 @@ pub(crate) fn show(
     }
     let entry = entry.map_or_else(|| cli.find(name, program), Ok)?;
     let text = cli.file_of(&entry.name).ok_or_else(|| {
-        let details = program.command(&format!("list {}", schism::quote::shell(&entry.name)));
+        let details = program.command(&format!("list {}", schism_core::quote::shell(&entry.name)));
         CliError::new(format!(
             "{} has no file to show\nTo see what it checks: {details}",
             entry.name

@@ -8,9 +8,9 @@ use crate::program::Program;
 use crate::run_store::Presentation;
 use crate::schedule_input::ScheduleInput;
 use crate::target::{Entry, Target};
-use schism::check::{SavedShrinkResult, ScheduleSize};
-use schism::explain::{Report, ReportTopic, format_count, format_number, passes};
-use schism::saved_failure::SavedFailure;
+use schism::internal::{SavedShrinkResult, ScheduleSize};
+use schism_report::explain::{Report, ReportTopic, format_count, format_number, passes};
+use schism_search::saved_failure::SavedFailure;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 

@@ -1,7 +1,7 @@
 //! Turns Ctrl-C, SIGTERM and SIGHUP into a request to stop, so that a command still writes its results.
 
 use crate::console::Exit;
-use schism::campaign::StopFlag;
+use schism_core::campaign::StopFlag;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use std::ffi::c_int;
 use std::sync::OnceLock;

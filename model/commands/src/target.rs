@@ -3,24 +3,23 @@
 use crate::arena::Arena;
 use crate::mutant::Mutant;
 use crate::perfetto::trace_json;
-use schism::any_node::{AnyNode, AnyOp, AnySpec};
-use schism::campaign::ReplayRuns;
-use schism::check::{
-    Check, CheckReport, CheckVerdict, ConstantFault, Evaluation, ReplayResult, ScenarioResult,
-    Trial,
-};
+use schism::check::{Check, CheckReport, CheckVerdict, ReplayResult, ScenarioResult};
 use schism::error::Error;
-use schism::expectation::ExpectedCondition;
-use schism::explain::{self, ReportTopic};
-use schism::fault::{Fault, FaultKind, Nemesis};
 use schism::history::History;
-use schism::measurements::{Measurements, measure_with_profile};
-use schism::node::Node;
-use schism::saved_failure::SavedFailure;
-use schism::schedule::{Action, Schedule};
-use schism::trace::LinkCount;
+use schism::internal::{ConstantFault, Evaluation, Trial};
+use schism_core::campaign::ReplayRuns;
+use schism_core::expectation::ExpectedCondition;
+use schism_core::fault::{Fault, FaultKind, Nemesis};
+use schism_core::node::Node;
+use schism_core::schedule::{Action, Schedule};
+use schism_properties::measurements::{Measurements, measure_with_profile};
 use schism_protocols::raft::Bounds;
 use schism_protocols::raft::coverage::Coverage;
+use schism_recording::trace::LinkCount;
+use schism_report::explain;
+use schism_report::explain::ReportTopic;
+use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
+use schism_search::saved_failure::SavedFailure;
 use std::path::Path;
 use std::sync::LazyLock;
 use std::time::Duration;

@@ -3,9 +3,9 @@
 
 use super::{Cli, Streams, cli};
 use schism::check::{Check, check};
-use schism::fault::Nemesis;
-use schism::node::{Event, Io, Node};
 use schism::spec::kv::{Get, Put, PutGet};
+use schism_core::fault::Nemesis;
+use schism_core::node::{Event, Io, Node};
 use std::path::{Path, PathBuf};
 
 mod broken_invariants;
@@ -95,7 +95,7 @@ fn run_with(words: &[&str], input: &str) -> Ran {
 /// A command line with a store that reports Raft's elections, but none of its other steps.
 fn telling() -> Cli {
     let tells = |io: &mut Io<Store>| {
-        io.record_fact(schism::fact::Fact::BecameCandidate { term: 1 });
+        io.record_fact(schism_reference::fact::Fact::BecameCandidate { term: 1 });
         Store { lazy: false }
     };
     let claim = Nemesis::new().crashes().power_loss();

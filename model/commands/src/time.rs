@@ -5,10 +5,12 @@ use crate::args::{SavedSchedule, SimilarSchedules, TimeOption};
 use crate::check::Invocation;
 use crate::console::{CliError, Console};
 use crate::target::{Entry, Target, is_experiment};
-use schism::any_node::AnyNode;
-use schism::check::{Check, CheckVerdict, TimeKind, TimeRequest};
-use schism::metric::{Metric, MetricLimit};
-use schism::saved_failure::SavedFailure;
+use schism::check::{Check, CheckVerdict};
+use schism::internal::TimeRequest;
+use schism_core::metric::{Metric, MetricLimit};
+use schism_search::any_node::AnyNode;
+use schism_search::saved_failure::SavedFailure;
+use schism_search::saved_failure::TimeKind;
 
 /// The work that a command is going to do with a target.
 #[derive(Clone, Copy)]

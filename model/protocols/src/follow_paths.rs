@@ -11,24 +11,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::campaign::{self, Effort};
-use crate::check::internal::{ScheduleSource, Subject, WorkerResults, not_reproduced};
-use crate::check::{Check, Finding, HuntResult, Settings, Stopwatch};
-use crate::counterexample::{Cost, PathStats, PathStop, Tally};
-use crate::error::Error;
-use crate::fact::{Fact, FactRecord, ProtocolMessage};
-use crate::fault::{Endpoint, Fault, FaultKind, ManualStep};
-use crate::id::{ClientId, NodeId};
-use crate::judge::refines::Refines;
-use crate::node::Node;
 use crate::raft::coverage::{Coverage, CoveringPaths, PathStep, RaftCoverage};
 use crate::raft::refines::Raft as RefinesRaft;
 use crate::raft::{Action as Step, Body, Bounds, Message, Raft, State};
-use crate::schedule::{Action, Schedule, Step as Line, When};
-use crate::seed::Seed;
-use crate::simulator::{Op, PausedRun, PendingMessage, Recording};
-use crate::time::Time;
-use crate::verdict::Violation;
+use schism::check::Check;
+use schism::internal::{Finding, HuntResult, Settings, Stopwatch};
+use schism::internal::{ScheduleSource, Subject, WorkerResults, not_reproduced};
+use schism_core::campaign;
+use schism_core::campaign::Effort;
+use schism_core::fault::{Endpoint, Fault, FaultKind, ManualStep};
+use schism_core::node::Node;
+use schism_core::schedule::{Action, Schedule, Step as Line, When};
+use schism_history::error::Error;
+use schism_history::id::{ClientId, NodeId};
+use schism_history::seed::Seed;
+use schism_history::time::Time;
+use schism_history::verdict::Violation;
+use schism_properties::judge::refines::Refines;
+use schism_reference::fact::{Fact, FactRecord, ProtocolMessage};
+use schism_search::counterexample::{Cost, PathStats, PathStop, Tally};
+use schism_simulator::{Op, PausedRun, PendingMessage, Recording};
 
 /// Replaces the generated schedules of a check by paths that cover the edges of Raft's model within
 /// `bounds`.
@@ -40,7 +42,7 @@ pub fn follow_paths<N: Node>(mut check: Check<N>, bounds: Bounds) -> Check<N> {
     check = check.nodes(u32::from(bounds.nodes));
     let subject = &mut check.subject;
     let refines = Refines::new(RefinesRaft);
-    let name = crate::judge::Property::<N>::name(&refines).to_owned();
+    let name = schism_properties::judge::Property::<N>::name(&refines).to_owned();
     if !subject.property_names().contains(&name) {
         subject.add_for_clients(Arc::new(refines));
     }

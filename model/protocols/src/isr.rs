@@ -15,14 +15,14 @@
 
 use stateright::{Model, Path, Property};
 
-use crate::fact::Fact;
 use crate::path_drawing::{PathView, draw_path};
 use crate::protocol_model::{Bound, ProtocolModel, StateCodec, StepFacts, bound};
 use crate::raft::{MESSAGES_MAX, NODES_MAX, REQUESTS_MAX};
-use crate::reference::packed::BitPack;
-use crate::reference::recall::VisibleState;
-use crate::reference::{CheckerState, Refusal};
 use crate::search::{Fairness, LivenessProperty};
+use schism_reference::bit_packing::BitPack;
+use schism_reference::fact::Fact;
+use schism_reference::log_checker::checker_state::VisibleState;
+use schism_reference::{CheckerState, Refusal};
 
 pub mod refines;
 mod state;

@@ -5,11 +5,6 @@
 //! they do only what it allows ([`Raft`], [`CustomModel`]), how many of its transitions their runs
 //! take ([`RaftCoverage`]), and how far they can follow its paths ([`follow_paths()`]).
 
-use schism::{
-    campaign, check, counterexample, diagram, error, explain, fact, fault, id, judge, node,
-    reference, schedule, seed, simulator, time, verdict,
-};
-
 mod follow_paths;
 pub mod isr;
 mod path_drawing;

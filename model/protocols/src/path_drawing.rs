@@ -4,8 +4,9 @@
 
 use std::fmt::Debug;
 
-use crate::diagram::{self, Arrow, Mark, TextStyle};
-use crate::id::NodeId;
+use schism_history::id::NodeId;
+use schism_report::diagram;
+use schism_report::diagram::{Arrow, Mark, TextStyle};
 use stateright::{Expectation, Model, Path};
 
 /// How to get the nodes and messages to draw out of a model's actions `A`, states `S` and messages

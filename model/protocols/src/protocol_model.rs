@@ -5,14 +5,14 @@ use std::fmt::Debug;
 
 use stateright::Model;
 
-use crate::fact::{Fact, FactRecord};
-use crate::id::NodeId;
-use crate::reference::list::InlineList;
-use crate::reference::recall::VisibleState;
-use crate::reference::symmetry::RenameNodes;
-use crate::reference::{CheckerState, Clause, FastLogChecker, Refusal};
 use crate::search::LivenessProperty;
-use crate::time::Time;
+use schism_history::id::NodeId;
+use schism_history::time::Time;
+use schism_reference::fact::{Fact, FactRecord};
+use schism_reference::inline_list::InlineList;
+use schism_reference::log_checker::checker_state::VisibleState;
+use schism_reference::symmetry::RenameNodes;
+use schism_reference::{CheckerState, Clause, FastLogChecker, Refusal};
 
 /// A model of a protocol, with bounds on its states and optional known bugs.
 pub trait ProtocolModel:
@@ -102,8 +102,8 @@ pub(super) fn clause(name: &str) -> Option<(&'static str, &'static str)> {
 macro_rules! clause_properties {
     ($state:ty; $($clause:ident)*) => {
         vec![$(stateright::Property::always(
-            $crate::reference::Clause::$clause.name(),
-            |_, state: &$state| state.broken_clause != Some($crate::reference::Clause::$clause),
+            schism_reference::Clause::$clause.name(),
+            |_, state: &$state| state.broken_clause != Some(schism_reference::Clause::$clause),
         )),*]
     };
 }

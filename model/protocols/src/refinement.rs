@@ -13,10 +13,10 @@ use std::fmt::Debug;
 
 use stateright::{Expectation, Model, Property};
 
-use crate::fact::{Fact, FactLine, FactRecord};
-use crate::judge::refines::{
+use schism_properties::judge::refines::{
     Divergence, Model as RefinedModel, RefinementResult, describe_accepted,
 };
+use schism_reference::fact::{Fact, FactLine, FactRecord};
 
 #[cfg(test)]
 mod tests;

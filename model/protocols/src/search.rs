@@ -20,8 +20,8 @@ pub use state_buffer::Packing;
 use std::hash::Hash;
 use std::time::{Duration, Instant};
 
-use crate::campaign::StopFlag;
 use breadth_first::{Search, SearchModel};
+use schism_core::campaign::StopFlag;
 use stateright::{Expectation, Model};
 
 /// Returns the smallest image of a state under all renamings of nodes.

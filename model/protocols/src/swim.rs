@@ -23,11 +23,11 @@ use crate::protocol_model::{
     Bound, ProtocolModel, StateCodec, add_message, bound, distinct_messages, remove_message,
 };
 use crate::raft::{MESSAGES_MAX, NODES_MAX};
-use crate::reference::list::InlineList;
-use crate::reference::membership::Clause;
-use crate::reference::packed::{BitPack, BitReader, BitWriter};
-use crate::reference::symmetry::{NodePermutation, RenameNodes};
 use crate::search::{Fairness, LivenessProperty};
+use schism_reference::bit_packing::{BitPack, BitReader, BitWriter};
+use schism_reference::inline_list::InlineList;
+use schism_reference::membership::Clause;
+use schism_reference::symmetry::{NodePermutation, RenameNodes};
 
 /// The model, with its bounds and an optional bug.
 #[derive(Clone, Debug)]

@@ -26,9 +26,3 @@ pub use log_checker::checker_state::CheckerState;
 pub use log_checker::timeline::Timeline;
 pub use log_checker::{FastLogChecker, LogChecker, PersistentLogChecker};
 pub use needs::Needs;
-
-// Former names, still used by `schism-protocols`.
-pub use {bit_packing as packed, inline_list as list};
-pub mod recall {
-    pub use super::log_checker::{checker_state::*, entry_content as content};
-}

@@ -24,13 +24,13 @@ pub mod timeline;
 mod tests;
 
 use super::clause::{CheckResult, Clause, Contradiction, Refusal, SkippedClauses};
+use crate::fact::{Entry, Fact, FactRecord, NodeSet};
 pub use commit::has_room_for;
 use commit::{AppliedEntry, CommittedEntry, Requests, SnapshotRecord};
 use configuration::{ConfigUsage, Configurations};
 use node_log::{EntryId, EntryTable, NodeLog};
 use persistent::{GrowableList, ListKind, VecLists};
 use programs::ProgramRecord;
-use crate::fact::{Entry, Fact, FactRecord, NodeSet};
 use schism_history::id::NodeId;
 use schism_history::time::Time;
 

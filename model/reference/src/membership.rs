@@ -63,7 +63,6 @@ impl Group {
     /// # Errors
     /// The [`Refusal`] names the broken clause. The fact is recorded all the same, so later facts
     /// can still be checked.
-    #[deny(clippy::wildcard_enum_match_arm)]
     pub fn check_fact(&mut self, record: &FactRecord) -> Result<(), Refusal> {
         let Fact::Member(fact) = record.fact else { return Ok(()) };
         let member = record.node.0.wrapping_sub(1) as usize;
@@ -118,7 +117,6 @@ impl Group {
                 self.check_not_ahead(subject, belief, record)
             }
             MemberFact::ReceivedBroadcast { .. } | MemberFact::Sent { .. } => Ok(()),
-            _ => unreachable!(),
         }
     }
 

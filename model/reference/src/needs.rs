@@ -134,12 +134,10 @@ impl Needs {
             return (kinds & (TERM | APPENDED | COMMITTED | APPLIED) != 0)
                 .then_some(Needs(kinds | implied));
         }
-        #[deny(clippy::wildcard_enum_match_arm)]
         let met = match least {
             Accuracy::Logged => kinds,
             Accuracy::Durable => kinds | DURABLE,
             Accuracy::Exact => kinds | DURABLE | EXACT,
-            _ => unreachable!(),
         };
         (kinds != 0).then_some(Needs(met))
     }

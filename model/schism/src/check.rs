@@ -11,6 +11,7 @@
 
 use crate::engine::subject::policy::Policy;
 use crate::engine::subject::simulation::{Boot, SimulatorRunner};
+use crate::internal::{Capabilities, CoverageModel, FaultSupport, Runner, Settings, Subject};
 use schism_core::availability::Availability;
 use schism_core::fault::Nemesis;
 use schism_core::metric::{Bound, Metric, MetricLimit};
@@ -53,60 +54,17 @@ mod runner_tests;
 #[cfg(feature = "state-machine")]
 pub mod state_machine;
 mod subject_methods;
-mod virtual_time;
+pub(crate) mod virtual_time;
 mod warnings;
 mod workload;
 
 pub use crate::engine::explain::report::ReplayResult;
 pub use crate::engine::explain::report::{CheckReport, CheckVerdict, CounterexampleSummary};
-pub use crate::engine::hunt::calibration::{FalseAlarms, Trial, TrialFailure};
-pub use crate::engine::hunt::evaluation::{
-    ConstantFault, Evaluation, LOAD_DURATION, PropertyTally,
-};
-pub use crate::engine::run::run_scenario::{KeptExpectations, ScenarioResult};
-pub use crate::engine::saved::confirm::{Confirmation, NeighbourStats};
-pub use crate::engine::saved::shrink_saved::{SavedShrinkResult, ScheduleSize};
-pub use crate::engine::settings::Thoroughness;
-pub use crate::engine::settings::{Settings, env_var};
-#[doc(hidden)]
-pub use crate::engine::subject::both_times::{Diagnosis, TimeRequest, TrialLimit};
-pub use crate::engine::subject::capabilities::{Capabilities, FaultSupport};
-pub use crate::engine::subject::clock::Stopwatch;
-pub use crate::engine::subject::coverage_model::CoverageModel;
-pub use crate::engine::subject::hunt_result::{Finding, HuntResult};
-#[doc(hidden)]
-pub use crate::engine::subject::inspect::{SourceFiles, Sources};
-pub use crate::engine::subject::runner::{External, Runner};
-pub use crate::engine::subject::{RunVerdict, Subject};
+pub use crate::engine::run::run_scenario::ScenarioResult;
+pub use crate::engine::subject::RunVerdict;
 pub use manual_cluster::Cluster;
 pub use proptest_strategy::{ScheduleTree, Schedules, schedules};
 pub use run_methods::Cases;
-pub use schism_recording::warning_tally::WarningSummary;
-pub use schism_search::counterexample::FailureRate;
-#[doc(hidden)]
-pub use schism_search::saved_failure::TimeKind;
-#[doc(hidden)]
-pub use virtual_time::SimulatedSystem;
-
-/// Items for the crates of Schism that run cases of their own.
-pub mod internal {
-    pub use crate::engine::hunt::{WorkerResults, not_reproduced};
-    pub use crate::engine::run::test_progress::TestProgress;
-    pub use crate::engine::subject::both_times::{FAILED_SET_UP, REFUSED_SET_UP};
-    pub use crate::engine::subject::watched_system::{ProgramTraits, WatchedCode, Watcher};
-    pub use crate::engine::subject::{ScheduleSource, Subject};
-    #[doc(hidden)]
-    pub use schism_core::run_options::RunOptions;
-    #[doc(hidden)]
-    pub use schism_search::case::Parent;
-    #[doc(hidden)]
-    pub use schism_search::failures::{
-        DistinctFailure, FailureStatus, FirstCase, SearchStatistics,
-    };
-    #[doc(hidden)]
-    pub use schism_search::feedback::EpisodeCounts;
-    pub use schism_search::generate::whole_system::SystemParts;
-}
 
 /// Creates a check of a cluster. `boot` creates each node: at the start, and again after each crash
 /// from the files that are left on the node's disk.

@@ -28,4 +28,7 @@
 
 #[doc(hidden)]
 pub use schism_reference::fact::*;
-pub use schism_reference::fact::{Accuracy, Config, Entry, Fact, FactLine, FactRecord, MemberFact, MemberStatus, NodeSet, ProtocolMessage};
+pub use schism_reference::fact::{
+    Accuracy, Config, Entry, Fact, FactLine, FactRecord, MemberFact, MemberStatus, NodeSet,
+    ProtocolMessage,
+};

@@ -93,6 +93,7 @@ pub mod judge;
 pub mod metric;
 pub mod node;
 pub mod observation;
+pub mod saved_failure;
 pub mod scenario;
 pub mod schedule;
 pub mod trace;
@@ -101,29 +102,8 @@ pub mod warning;
 #[cfg(feature = "explorer")]
 pub use check::explorer;
 
-// For the other packages of this repository. Earlier releases had most of these paths, too.
 #[doc(hidden)]
-pub use engine::run::{run_folder, tour};
-#[doc(hidden)]
-pub use schism_core::disk::{CallFaults, ChangedLogs};
-#[doc(hidden)]
-pub use schism_core::{campaign, quote, sabotage, secrets};
-#[doc(hidden)]
-pub use schism_base::{kernel_version, result_file};
-#[doc(hidden)]
-pub use schism_history::durability;
-#[doc(hidden)]
-pub use schism_properties::{experiment, measurements};
-#[doc(hidden)]
-pub use schism_recording::{behaviour, fact_reader, fault_timeline, flushes, scrape, traffic};
-#[doc(hidden)]
-pub use schism_reference as reference;
-#[doc(hidden)]
-pub use schism_simulator as simulator;
-#[doc(hidden)]
-pub use schism_report::{diagram, explain, html_report};
-#[doc(hidden)]
-pub use schism_search::{any_node, counterexample, generate, identity, saved_failure, shrink};
+pub mod internal;
 
 #[doc(no_inline)]
 pub use schism_history::{error, evidence, history, id, seed, spec, time, verdict};

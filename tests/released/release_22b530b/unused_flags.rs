@@ -2,7 +2,8 @@
 
 use super::super::store::{Store, correct};
 use super::run;
-use schism::check::{Runner, ScheduleOf};
+use schism::check::ScheduleOf;
+use schism::internal::Runner;
 use schism::trace::Recording;
 use schism::{Error, Nemesis, Trace};
 use schism_commands::{Cli, cli};

@@ -11,7 +11,7 @@ fn replay_saved(directory: &Path, targets: &[&str]) -> Result<(), schism::Error>
     for target in targets {
         let check = System::read(directory.join(target), &[])?.simulate()?;
         let (path, _) = &stored_texts(&format!("97a570e/saved/{target}"))[0];
-        let (result, _) = check.subject.replay(&schism::saved_failure::read(path)?);
+        let (result, _) = check.subject.replay(&schism_search::saved_failure::read(path)?);
         assert!(matches!(result, ReplayResult::SameFailure(_)), "{target}: {result:?}");
     }
     Ok(())

@@ -3,7 +3,8 @@
 #![allow(unused_imports, reason = "the test is that the paths resolve")]
 
 use schism::Error;
-use schism::check::{Capabilities, Check};
+use schism::check::Check;
+use schism::internal::Capabilities;
 use schism_live::cluster::runner::{HostedRun, Hosting, run_scenario};
 use schism_live::maelstrom::{LinKv, SharedWorkload, check_in_both_times, check_with};
 use schism_live::processes::{SimulatedProcess, System};

@@ -21,7 +21,7 @@ fn compiled_programs() -> TempDir {
 fn assert_fails_again(folder: &Path, target: &str) -> Result<(), schism::Error> {
     let check = System::read(folder.join(target), &[])?.simulate()?;
     for (path, _) in stored_texts(&format!("d260cd2/saved/{target}")) {
-        let (result, _) = check.subject.replay(&schism::saved_failure::read(&path)?);
+        let (result, _) = check.subject.replay(&schism_search::saved_failure::read(&path)?);
         assert!(matches!(result, ReplayResult::SameFailure(_)), "{target}: {result:?}");
     }
     Ok(())

@@ -4,8 +4,8 @@
 
 use super::*;
 use crate::find_scenario;
-use schism::campaign::StopFlag;
 use schism::check::CheckVerdict;
+use schism_core::campaign::StopFlag;
 
 fn live() -> LiveOptions {
     LiveOptions {

@@ -1,7 +1,7 @@
 //! Finds out whether a built-in system is installed, and says how to install it. This also covers the libraries and
 //! tools that its scripts use, which the commands of a target file do not show.
 
-use schism::check::env_var;
+use schism::internal::env_var;
 use schism_programs::processes::System;
 use std::path::{Path, PathBuf};
 

@@ -10,7 +10,7 @@ const SCHISM: &str = env!("CARGO_BIN_EXE_schism");
 /// Runs a script with `schism` in its path. Returns its exit code and all output.
 fn shell(folder: &Folder, script: &str) -> (i32, String) {
     let programs = Path::new(SCHISM).parent().expect("it is in a folder").display().to_string();
-    let script = format!("PATH={}:$PATH\n{script}", schism::quote::shell(&programs));
+    let script = format!("PATH={}:$PATH\n{script}", schism_core::quote::shell(&programs));
     let ran = Command::new("sh").args(["-ec", &script]).current_dir(&folder.0).output();
     let ran = ran.expect("there is a shell");
     let output = String::from_utf8_lossy(&[ran.stdout, ran.stderr].concat()).into_owned();
@@ -266,7 +266,7 @@ fn a_command_stays_text_in_the_workflow_and_in_the_cron_job() {
     ];
     let search = format!(
         "-- 'A=b c' printf '[%s]' {}",
-        schism::quote::shell_words(&words.map(str::to_owned))
+        schism_core::quote::shell_words(&words.map(str::to_owned))
     );
     let folder = Folder::new("init-text");
     init(&folder, &format!("github --from 'https://a/${{{{b}}}}/@SEARCH@' {search}"));

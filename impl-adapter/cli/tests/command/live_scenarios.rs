@@ -5,17 +5,17 @@
 //! All scenarios run in parallel, each on its own thread that is mostly idle. So the whole test
 //! takes as long as the longest one.
 
-use schism::campaign::StopFlag;
 use schism::check::{Check, CheckVerdict, RunVerdict};
-use schism::simulator::{Op, Recording, execute};
 use schism::{NodeId, Schedule, check};
 use schism_cli::live_scenarios::run_scenarios;
 use schism_commands::Scenario;
 use schism_commands::{LiveOptions, LiveScenario};
+use schism_core::campaign::StopFlag;
 use schism_foca::Config;
 use schism_foca::member::{Member, boot};
 use schism_live::MemoryTransport;
 use schism_live::cluster::{LiveCluster, Settings, unsupported_reason};
+use schism_simulator::{Op, Recording, execute};
 use std::time::Duration;
 
 type Script = Schedule<Op<Member>>;
@@ -129,8 +129,8 @@ async fn scenarios_in_memory_end_as_in_the_simulation_and_take_no_time() {
             "{}",
             scenario.name
         );
-        let expects = |step: &&schism::schedule::Step<_>| {
-            matches!(step.action, schism::schedule::Action::Expect(_))
+        let expects = |step: &&schism_core::schedule::Step<_>| {
+            matches!(step.action, schism_core::schedule::Action::Expect(_))
         };
         // All expectations of the scenario were judged, and every step had an effect.
         assert_eq!(trace.expectations.entries.len(), script.steps.iter().filter(expects).count());

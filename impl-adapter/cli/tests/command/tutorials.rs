@@ -60,7 +60,8 @@ fn soak_the_compose_tutorial_ends_with_a_regression_test() {
 #[test]
 #[ignore = "needs git, cargo, a registry and some minutes"]
 fn soak_the_rust_tutorial_ends_with_a_regression_test() {
-    let library = schism::quote::shell(concat!(env!("CARGO_MANIFEST_DIR"), "/../../model/schism"));
+    let library =
+        schism_core::quote::shell(concat!(env!("CARGO_MANIFEST_DIR"), "/../../model/schism"));
     let setup = format!("cargo init --lib --name lww; cargo add --dev --path {library}");
     follow("test-a-rust-library", &setup, 101);
 }

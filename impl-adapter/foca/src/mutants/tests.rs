@@ -5,10 +5,10 @@ use crate::Config;
 use crate::member::{Member, boot};
 use crate::tests::failure;
 use schism::Schedule;
-use schism::saved_failure::SavedFailure;
-use schism::simulator::Boot;
 use schism::spec::group::Op;
 use schism::verdict::Failure;
+use schism_search::saved_failure::SavedFailure;
+use schism_simulator::Boot;
 
 fn failure_of(text: &str, boot: Boot<'_, Member>) -> Option<Failure> {
     let schedule: Schedule<Op> = text.parse().expect("the schedule is well-formed");

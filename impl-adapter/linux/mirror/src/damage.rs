@@ -4,7 +4,7 @@
 use super::names::read_names;
 use super::power_loss::file_of;
 use super::{LENGTH_MAX, NAMES, StoredLog, next_range, range_log};
-use schism::fault::{DiskFault, FilePattern};
+use schism_core::fault::{DiskFault, FilePattern};
 use schism_files_core::Operation;
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -3,7 +3,7 @@
 
 use crate::names::STATES;
 use crate::{NAMES, range_log, without_life};
-use schism::fault::FileOperation;
+use schism_core::fault::FileOperation;
 use schism_files_core::{ContainerMark, Operation};
 use std::collections::BTreeMap;
 use std::ffi::OsStr;

@@ -16,10 +16,10 @@ mod names;
 mod power_loss;
 
 use names::NameLog;
-use schism::kernel_version::KernelBehaviour;
-use schism::simulator::FileWriter;
 use schism::{Io, Node};
+use schism_base::kernel_version::KernelBehaviour;
 use schism_files_core::{Content, Disk, Operation, ROOT, SECTOR};
+use schism_simulator::FileWriter;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 

@@ -4,8 +4,8 @@
 //! gets the number of the change. That log also says which file systems have saved a change that is not durable.
 
 use crate::{Log, NAMES, StoredLog, without_life};
-use schism::kernel_version::KernelBehaviour;
 use schism::{Io, Node};
+use schism_base::kernel_version::KernelBehaviour;
 use schism_files_core::{Content, Disk, Operation, Ownership, SavedBy};
 use std::collections::BTreeMap;
 use std::ops::Range;

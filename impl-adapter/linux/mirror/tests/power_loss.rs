@@ -3,14 +3,14 @@
 #[path = "power_loss/operations.rs"]
 mod operations;
 
-use schism::fault::KeptPages;
-use schism::kernel_version::KernelVersion;
 use schism::seed::Draws;
-use schism::simulator::{Recording, execute};
 use schism::spec::kv::PutGet;
 use schism::{Event, Io, Node, Seed};
+use schism_base::kernel_version::KernelVersion;
+use schism_core::fault::KeptPages;
 use schism_files_core::{Disk, Guarantees, Image, Keeping, Kept, Operation, ROOT};
 use schism_files_mirror::Mirror;
+use schism_simulator::{Recording, execute};
 use std::ffi::OsString;
 use std::sync::{Arc, Mutex};
 

@@ -1,9 +1,9 @@
 //! Hands the kernel's recordings and packets to the simulator, when it captures a run for gdb or Wireshark.
 
 use schism::NodeId;
-use schism::simulator::{DebugRequest, IpPacket, NewMachines, RecordedMachine, TcpFields};
 use schism::{Io, Node};
 use schism_linux_kernel::{DebugOptions, Header, Machine, Packet, Recording, SegmentKind};
+use schism_simulator::{DebugRequest, IpPacket, NewMachines, RecordedMachine, TcpFields};
 
 struct Recorded(Recording);
 

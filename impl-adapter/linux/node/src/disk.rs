@@ -2,8 +2,9 @@
 //! changes that the kernel has recorded.
 
 use crate::defect::Defect;
-use schism::kernel_version::KernelBehaviour;
-use schism::{CallFaults, Io, Node, Time};
+use schism::{Io, Node, Time};
+use schism_base::kernel_version::KernelBehaviour;
+use schism_core::disk::CallFaults;
 use schism_files_core::Operation;
 use schism_files_mirror::Mirror;
 use schism_linux_kernel::{DiskFaults, FileEffect, Nanoseconds};

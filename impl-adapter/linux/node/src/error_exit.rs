@@ -4,7 +4,7 @@ use crate::has_exception_banner;
 use crate::output::without_colours;
 use schism::NodeId;
 use schism::verdict::message_pattern;
-use schism::warning::{Warning, WarningKind, Weight};
+use schism_core::warning::{Warning, WarningKind, Weight};
 use schism_linux_kernel::{Ending, ErrorExit, ProcessRole};
 
 /// A warning quotes at most this number of the last lines of a process.

@@ -4,7 +4,7 @@
 use crate::output::without_colours;
 use schism::NodeId;
 use schism::verdict::message_pattern;
-use schism::warning::{Warning, WarningKind, Weight};
+use schism_core::warning::{Warning, WarningKind, Weight};
 use schism_linux_kernel::Circumstances;
 
 /// The words that precede the traceback of an uncaught exception in Python, each with the code

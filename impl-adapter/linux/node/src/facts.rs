@@ -1,6 +1,6 @@
 //! Splits what a node appends to its file of facts into JSON objects.
 
-use schism::fact::{Field, ReportedFact};
+use schism_reference::fact::{Field, ReportedFact};
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::Value;
 use std::fmt;
@@ -51,7 +51,7 @@ fn to_text(value: Value) -> String {
 
 fn quote(text: &str) -> String {
     let first_line = text.trim_start().lines().next().unwrap_or_default();
-    schism::explain::printable(first_line).chars().take(QUOTE_MAX).collect()
+    schism_report::explain::printable(first_line).chars().take(QUOTE_MAX).collect()
 }
 
 /// The fact that an object with these members stands for. `text` is the object as JSON.

@@ -1,7 +1,7 @@
 //! Turns each [`HostFault`] into the conditions of a node's kernel, and reports which faults a call met.
 
-use schism::fault::{HostFault, MemoryLimit};
 use schism::{Io, Node, Time};
+use schism_core::fault::{HostFault, MemoryLimit};
 use schism_linux_kernel::{Conditions, Hits, Input, Usage};
 use std::time::Duration;
 

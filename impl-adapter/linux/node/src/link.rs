@@ -5,11 +5,11 @@
 
 use crate::Timer;
 use crate::capture::to_ip_packet;
-use schism::fault::Segment;
-use schism::kernel_version::KernelBehaviour;
-use schism::simulator::IpPacket;
 use schism::{Io, Node, NodeId};
+use schism_base::kernel_version::KernelBehaviour;
+use schism_core::fault::Segment;
 use schism_linux_kernel::{Input, Packet, SegmentKind};
+use schism_simulator::IpPacket;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;

@@ -10,18 +10,18 @@ use crate::output::{log, without_colours};
 use crate::scanner::OutputScanner;
 use crate::sightings::note_sightings;
 use crate::wake_up::WakeUp;
-use schism::fact::ReportedFact;
-use schism::fault::{HostFault, SupervisedExit};
-use schism::kernel_version::KernelBehaviour;
-use schism::node::{LateStart, RemotePanic, Unreliable};
 use schism::time::Time;
-use schism::trace::Panic;
-use schism::warning::{Survey, SurveyScope, Warning, WarningKind, Weight};
 use schism::{Io, Node, NodeId, TimerId};
+use schism_base::kernel_version::KernelBehaviour;
+use schism_core::fault::{HostFault, SupervisedExit};
+use schism_core::node::{LateStart, RemotePanic, Unreliable};
+use schism_core::warning::{Survey, SurveyScope, Warning, WarningKind, Weight};
 use schism_linux_kernel::{
     Boot, Clocks, Ending, ErrorExit, FACT_FILE, Input, Machine, Nanoseconds, Output, Packet, Step,
     Survivors, address_of,
 };
+use schism_recording::trace::Panic;
+use schism_reference::fact::ReportedFact;
 use std::collections::BTreeMap;
 use std::panic::panic_any;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};

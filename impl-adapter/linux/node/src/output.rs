@@ -12,7 +12,7 @@ pub fn log(line: &str) {
     if !is_logging() {
         return;
     }
-    let line = without_colours(schism::explain::line_start(line));
+    let line = without_colours(schism_report::explain::line_start(line));
     let is_level = |word: &&str| ["ERROR", "WARN", "INFO", "DEBUG", "TRACE"].contains(word);
     let level = line.split_whitespace().take(3).find(is_level);
     let is_time = |text: &str| !text.contains(char::is_lowercase);

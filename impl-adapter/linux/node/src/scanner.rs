@@ -6,9 +6,9 @@ use crate::exceptions::Exceptions;
 use crate::output::without_colours;
 use crate::sanitizers::{Report, read_undefined_behaviour};
 use schism::NodeId;
-use schism::explain::line_start;
-use schism::warning::Warning;
+use schism_core::warning::Warning;
 use schism_linux_kernel::{Output, OutputKind, Step, Stream};
+use schism_report::explain::line_start;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
 //! Tells the simulator which kinds of thing a program has done in an event, so that a search can place faults there.
 
-use schism::fault::Seen;
 use schism::seed::Seed;
 use schism::{Io, Node, NodeId};
+use schism_core::fault::Seen;
 use schism_linux_kernel::{Output, Step, kind_of_line};
 /// The size of a message up to which each size is a kind of its own. Most such messages have fixed fields.
 const EXACT_SIZE_MAX: u32 = 96;

@@ -1,7 +1,7 @@
 //! Puts the kernel's survey of a machine into words: warnings, the places where threads wait, and sorts of resources.
 
 use schism::NodeId;
-use schism::warning::{PeerWait, Survey, SurveyScope, Warning, WarningKind, Weight, Workers};
+use schism_core::warning::{PeerWait, Survey, SurveyScope, Warning, WarningKind, Weight, Workers};
 use schism_linux_kernel::survey::{self as kernel, Blocker, BusyLoop, Resources, ThreadState};
 use schism_linux_kernel::{Clocks, Frame, Input, Machine, Output, Stack, node_at, own_functions};
 use std::collections::BTreeMap;

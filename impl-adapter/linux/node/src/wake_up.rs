@@ -1,8 +1,8 @@
 //! Keeps the threads of a machine from running while its inputs pile up.
 
 use crate::output::log;
-use schism::kernel_version::KernelBehaviour;
 use schism::{Io, Node};
+use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_kernel::{Input, Nanoseconds};
 
 /// The resolution of the simulator's timers.

@@ -151,7 +151,7 @@ fn a_storage_with_threads_of_its_own_gives_the_same_runs() {
 #[test]
 fn the_same_schedule_gives_the_same_run() {
     let _guard = turn_on(Variant::Correct);
-    let chosen = schism::check::env_var("PROPTEST_CASES");
+    let chosen = schism::internal::env_var("PROPTEST_CASES");
     let schedules = chosen.map_or(30, |cases| cases.parse::<u64>().expect("it is a number") / 2);
     let cases = check().survives(page_claim()).into_cases().expect("the check is valid");
     for seed in 0..schedules {

@@ -12,7 +12,7 @@ use openraft::{
     CommittedLeaderId, LogId, LogIdOptionExt, Membership, RaftLogId, RaftLogReader,
     RaftSnapshotBuilder, RaftTypeConfig, Vote,
 };
-use schism::simulator::catch_panic_text;
+use schism_simulator::catch_panic_text;
 use std::fmt::Debug;
 use std::ops::RangeBounds;
 

@@ -3,10 +3,10 @@
 
 use super::exchange::Exchange;
 use super::workload::to_number;
-use schism::any_node::{AnyOp, AnySpec};
 use schism::history::{History, Outcome};
-use schism::trace::End;
 use schism::{NodeId, Time};
+use schism_recording::trace::End;
+use schism_search::any_node::{AnyOp, AnySpec};
 use serde_json::Value;
 use std::cell::RefMut;
 use std::io::{Error, Result};

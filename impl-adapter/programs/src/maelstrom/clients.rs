@@ -2,9 +2,9 @@
 
 use super::workload::{Workload, read_outcome};
 use schism::NodeId;
-use schism::any_node::{AnyOp, AnyRet, AnySpec, erase, restore};
 use schism::history::{History, Operation, Outcome};
 use schism::seed::Draws;
+use schism_search::any_node::{AnyOp, AnyRet, AnySpec, erase, restore};
 use serde_json::Value;
 
 /// The functions of a [`Workload`] for one run. Operations are named by their index in its history.

@@ -14,15 +14,15 @@ use crate::output::real_defects::RealDefects;
 use crate::output::{keep_logs, last_lines, read_whole};
 use crate::processes::program::{Launcher, Program};
 use crate::processes::watchdog::Watchdog;
-use schism::any_node::{AnyNode, AnyOp, AnyRet, AnySpec};
-use schism::gauge::CLUSTER;
 use schism::history::{History, Outcome};
-use schism::secrets::Secrets;
-use schism::trace::{End, EventKind, EventRecord, Trace, ViewRecord};
 use schism::{ClientId, NodeId, Role, Schedule, Time};
+use schism_core::gauge::CLUSTER;
+use schism_core::secrets::Secrets;
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::program_watch::ProgramWatch;
 use schism_real_time::runner::state::{ClusterState, DownCause};
+use schism_recording::trace::{End, EventKind, EventRecord, Trace, ViewRecord};
+use schism_search::any_node::{AnyNode, AnyOp, AnyRet, AnySpec};
 use serde_json::Value;
 use std::cell::{RefCell, RefMut};
 use std::collections::BTreeMap;
@@ -117,7 +117,7 @@ impl MaelstromCluster {
         let mut watchdog = Watchdog::default();
         watchdog.create_folder(folder)?;
         let (sender, output) = unbounded_channel();
-        let path = schism::check::env_var("PATH").unwrap_or_default();
+        let path = schism::internal::env_var("PATH").unwrap_or_default();
         let mut cluster = MaelstromCluster {
             exchange: RefCell::new(Exchange::new(schedule, options, clients)),
             launcher: Launcher::new(path, None)?,

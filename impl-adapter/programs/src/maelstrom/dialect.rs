@@ -5,7 +5,7 @@
 
 use super::options::Options;
 use schism::NodeId;
-use schism::schedule::Timing;
+use schism_core::schedule::Timing;
 use std::time::Duration;
 
 /// The timing of each schedule that was generated for the legacy messages. Schedules for Maelstrom's

@@ -9,12 +9,13 @@ use super::services::Services;
 use super::topology::Topology;
 use super::workload::{expect_success, quote_long_numbers, to_number};
 use crate::message_labels::label_json;
-use schism::any_node::{AnyOp, AnyRet, AnySpec};
 use schism::history::{Operation, Outcome};
-use schism::schedule::{Action, Timing};
 use schism::seed::Draws;
-use schism::trace::{self, EventKind, ProgramRemarks, Trace};
 use schism::{ClientId, Node, NodeId, RequestId, Schedule, Spec};
+use schism_core::schedule::{Action, Timing};
+use schism_recording::trace;
+use schism_recording::trace::{EventKind, ProgramRemarks, Trace};
+use schism_search::any_node::{AnyOp, AnyRet, AnySpec};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -415,5 +416,5 @@ pub(super) fn describe_errors(node: NodeId, last_lines: &str) -> String {
 /// The start of a message, for reports.
 pub(super) fn shorten(text: &str) -> String {
     const LENGTH_MAX: usize = 200;
-    schism::quote::shorten(text, LENGTH_MAX)
+    schism_core::quote::shorten(text, LENGTH_MAX)
 }

@@ -3,14 +3,15 @@
 use super::cluster::MaelstromCluster;
 use super::final_reads::{read_after_probe, read_before_probe};
 use super::network::MessageFault;
-use schism::any_node::{AnyNode, AnyOp};
-use schism::check::FaultSupport::{self, Full, Impossible, Partial};
-use schism::fault::{Fault, FaultKind};
+use schism::internal::FaultSupport;
+use schism::internal::FaultSupport::{Full, Impossible, Partial};
 use schism::seed::Draws;
-use schism::simulator::ending::{HealedCluster, Rules};
 use schism::{ClientId, NodeId};
+use schism_core::fault::{Fault, FaultKind};
 use schism_real_time::runner::backend::{Backend, StepEffect};
 use schism_real_time::runner::state::{ClusterState, DownCause};
+use schism_search::any_node::{AnyNode, AnyOp};
+use schism_simulator::ending::{HealedCluster, Rules};
 use std::io::Result;
 use tokio::time::Instant;
 

@@ -3,12 +3,12 @@
 
 use super::checker::Cluster;
 use super::clients::Clients;
-use schism::any_node::AnySpec;
 use schism::history::{History, Outcome};
-use schism::judge::Property;
-use schism::observation::Observation;
 use schism::verdict::{Failure, Verdict, Violation};
 use schism::{Node, Spec};
+use schism_properties::judge::Property;
+use schism_recording::observation::Observation;
+use schism_search::any_node::AnySpec;
 
 /// Records the figures as gauges of the cluster, so that they can be measured and limited.
 pub(super) fn record_figures(cluster: &mut impl Cluster) {

@@ -8,8 +8,8 @@ use super::checker::{Cluster, is_open, run_for, succeeds};
 use super::exchange::ReadMode;
 use super::figures::record_figures;
 use schism::history::Outcome;
-use schism::trace::End;
 use schism::{NodeId, Time};
+use schism_recording::trace::End;
 use std::io::Result;
 use std::time::Duration;
 

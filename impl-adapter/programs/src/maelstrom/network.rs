@@ -1,10 +1,10 @@
 //! The network between the nodes: decides when each message arrives, if it does.
 
 use super::options::Distribution;
-use schism::fault::{FaultKind, LinkFault};
 use schism::seed::Draws;
-use schism::simulator::LinkState;
 use schism::{NodeId, Seed};
+use schism_core::fault::{FaultKind, LinkFault};
+use schism_simulator::LinkState;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -149,7 +149,7 @@ impl<M: Clone> Network<M> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism::fault::{Fault, Target};
+    use schism_core::fault::{Fault, Target};
     use std::iter::empty;
 
     const LATENCY: Duration = Duration::from_millis(5);

@@ -2,11 +2,11 @@
 
 use super::topology::Topology;
 use schism::Error;
-use schism::expectation::Load;
-use schism::generate::SteadyLoad;
-use schism::judge::workload::Isolation;
-use schism::schedule::parse_micros;
 use schism::seed::Draws;
+use schism_core::expectation::Load;
+use schism_core::schedule::parse_micros;
+use schism_properties::judge::workload::Isolation;
+use schism_search::generate::SteadyLoad;
 use std::time::Duration;
 
 /// The role of the node that answered the last write.

@@ -2,11 +2,11 @@
 
 use super::{MaelstromNode, Workload};
 use crate::output::cause_of_end;
-use schism::judge::Property;
-use schism::observation::Observation;
-use schism::secrets::{Secrets, without_digests};
 use schism::verdict::{Failure, NODE_EXIT, Verdict, Violation};
+use schism_core::secrets::{Secrets, without_digests};
 use schism_linux_node::Defect;
+use schism_properties::judge::Property;
+use schism_recording::observation::Observation;
 
 /// A violation of the protocol by a node.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -7,13 +7,8 @@ use super::eventual::{self, KEY, Translated};
 use super::options::Options;
 use super::runner::{BothTimes, build_check};
 use super::workload::{CorrectAnswers, Workload, WrongAnswer, to_integer, to_list};
-use schism::any_node::AnyNode;
 use schism::check::Check;
 use schism::history::{History, Outcome};
-use schism::judge::Property;
-use schism::judge::workload::verdict;
-use schism::judge::workload::{Isolation, Level};
-use schism::observation::Observation;
 use schism::seed::Draws;
 use schism::spec::workload::{
     self, Access, AnyWorkload, ListAppend, Op, Ret, RwRegister, Set, UniqueIds,
@@ -22,6 +17,11 @@ use schism::verdict::Verdict;
 use schism::{ClientId, Error, NodeId, Spec};
 use schism_history::anomaly::Names;
 use schism_history::invariants;
+use schism_properties::judge::Property;
+use schism_properties::judge::workload::verdict;
+use schism_properties::judge::workload::{Isolation, Level};
+use schism_recording::observation::Observation;
+use schism_search::any_node::AnyNode;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -11,20 +11,20 @@ use super::protocol::ProtocolError;
 use crate::output::last_lines_of;
 use crate::printable;
 use node::SimulatedNode;
-use schism::any_node::{AnyOp, AnySpec};
-use schism::check::internal::RunOptions;
-use schism::check::{Capabilities, FaultSupport, SimulatedSystem};
-use schism::fault::FaultKind;
-use schism::gauge::CLUSTER;
-use schism::generate::CaseStyle;
 use schism::history::{History, Operation};
-use schism::secrets::Secrets;
+use schism::internal::{Capabilities, FaultSupport, SimulatedSystem};
 use schism::seed::Draws;
-use schism::simulator::ending::{Ending, HealedCluster, Rules, Task};
-use schism::simulator::{Harness, Run};
-use schism::trace::{End, Trace, ViewRecord};
 use schism::{ClientId, Error, Io, Nemesis, NodeId, RequestId, Schedule, Time};
+use schism_core::fault::FaultKind;
+use schism_core::gauge::CLUSTER;
+use schism_core::run_options::RunOptions;
+use schism_core::secrets::Secrets;
 use schism_real_time::runner::used_faults;
+use schism_recording::trace::{End, Trace, ViewRecord};
+use schism_search::any_node::{AnyOp, AnySpec};
+use schism_search::generate::CaseStyle;
+use schism_simulator::ending::{Ending, HealedCluster, Rules, Task};
+use schism_simulator::{Harness, Run};
 use std::cell::{Cell, RefCell, RefMut};
 use std::collections::BTreeMap;
 use std::io::Result;
@@ -56,7 +56,7 @@ const fn fault_support(kind: FaultKind) -> FaultSupport {
 
 impl SimulatedSystem for SimulatedMaelstrom {
     type Node = SimulatedNode;
-    const DIAGNOSIS: schism::check::Diagnosis = crate::DIAGNOSIS;
+    const DIAGNOSIS: schism::internal::Diagnosis = crate::DIAGNOSIS;
 
     fn capabilities(&self) -> Capabilities {
         let mut capabilities = Capabilities::simulated();

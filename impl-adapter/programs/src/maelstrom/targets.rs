@@ -3,8 +3,8 @@
 use super::runner::{SaveHistory, build_workload};
 use super::{Broadcast, Echo, GCounter, Kafka, LinKv, SharedWorkload, Workload};
 use schism::Error;
-use schism::any_node::AnyNode;
 use schism::check::Check;
+use schism_search::any_node::AnyNode;
 
 type NewCheck = dyn Fn(&[String], &[(&str, &str)]) -> Result<Check<AnyNode>, Error> + Send + Sync;
 

@@ -4,10 +4,12 @@
 use super::check_in_both_times;
 use super::workload::{quote_long_numbers, read_outcome};
 use super::{Broadcast, Echo, GCounter, Kafka, LinKv, SharedWorkload, Workload, check};
-use schism::any_node::AnyNode;
-use schism::check::{Check, RunVerdict, TimeKind, env_var};
+use schism::check::{Check, RunVerdict};
 use schism::history::{History, Moment, Operation, Outcome};
+use schism::internal::env_var;
 use schism::{ClientId, NodeId, RequestId, Time};
+use schism_search::any_node::AnyNode;
+use schism_search::saved_failure::TimeKind;
 use serde_json::{Value, json};
 use std::process::Command;
 use std::sync::LazyLock;

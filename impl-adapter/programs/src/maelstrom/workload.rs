@@ -3,11 +3,11 @@
 use super::MaelstromNode;
 use schism::check::Check;
 use schism::history::{History, Operation, Outcome};
-use schism::judge::Property;
-use schism::observation::Observation;
-use schism::trace::End;
 use schism::verdict::{Failure, Verdict, Violation};
 use schism::{NodeId, Spec};
+use schism_properties::judge::Property;
+use schism_recording::observation::Observation;
+use schism_recording::trace::End;
 use serde_json::Value;
 
 /// A workload of Maelstrom: the operations that clients request, their messages, and the answers that

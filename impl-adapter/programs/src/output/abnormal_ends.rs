@@ -6,14 +6,14 @@
 
 use super::telling_lines::ends_with_backtrace;
 use super::{cause_of_end, last_life, last_lines_of};
-use schism::behaviour::Topic;
-use schism::fault::FaultKind;
-use schism::trace::Remarks;
 use schism::verdict::message_pattern;
-use schism::warning::{Warning, WarningKind, Weight};
 use schism::{NodeId, Time};
+use schism_core::fault::FaultKind;
+use schism_core::warning::{Warning, WarningKind, Weight};
 use schism_linux_kernel::{ErrorExit, ProcessRole};
 use schism_linux_node::{Defect, has_exception_banner};
+use schism_recording::behaviour::Topic;
+use schism_recording::trace::Remarks;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A quoted line has at most this number of characters.
@@ -131,7 +131,7 @@ impl AbnormalEnd<'_> {
         };
         let mut text = event.clone();
         if !event.contains(message) {
-            text += &format!(" after `{}`", schism::quote::shorten(message, QUOTE_MAX));
+            text += &format!(" after `{}`", schism_core::quote::shorten(message, QUOTE_MAX));
         }
         if matches!(self.situation, Some(Situation::Restart)) {
             text += ", and was restarted";

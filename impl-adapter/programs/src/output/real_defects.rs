@@ -2,13 +2,13 @@
 
 use super::abnormal_ends::{AbnormalEnd, AbnormalEnds, Disturbance, Situation};
 use super::{crash_of_status, read_end};
-use schism::behaviour::Topic;
-use schism::trace::{EventKind, Remarks};
-use schism::warning::{Warning, WarningKind, Weight};
 use schism::{Node, NodeId, Time};
+use schism_core::warning::{Warning, WarningKind, Weight};
 use schism_linux_kernel::Ending;
 use schism_linux_node::{Defect, OutputScanner};
 use schism_real_time::runner::state::ClusterState;
+use schism_recording::behaviour::Topic;
+use schism_recording::trace::{EventKind, Remarks};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{Read, Result, Seek, SeekFrom};

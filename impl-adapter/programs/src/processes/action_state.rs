@@ -2,8 +2,8 @@
 //! state, so that a step knows its effect at once.
 
 use super::system::Topology;
-use schism::fault::{ActionTraits, Hazard, OperatorStep, Standing};
 use schism::{Nemesis, NodeId};
+use schism_core::fault::{ActionTraits, Hazard, OperatorStep, Standing};
 use serde::{Deserialize, Serialize};
 
 /// The relation of a node to its cluster.

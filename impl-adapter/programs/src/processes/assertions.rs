@@ -12,10 +12,10 @@ pub(super) use files::{AssertionFiles, Lease};
 
 use crate::printable;
 use message::{AssertType, Assertion, Found, has_key, is_whole_line, mentions_assertion};
-use schism::trace::{ASSERTION_PROPERTY, OwnChecks, Remarks};
 use schism::verdict::{Failure, Violation};
 use schism::{NodeId, Time};
 use schism_linux_kernel::{Ending, JobExit, JobId, Output};
+use schism_recording::trace::{ASSERTION_PROPERTY, OwnChecks, Remarks};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::Path;
@@ -97,7 +97,7 @@ pub(super) struct Assertions {
 /// Foreign text on one line of at most this number of characters.
 fn shorten(text: &str, length: usize) -> String {
     let line = printable(text).split_whitespace().collect::<Vec<&str>>().join(" ");
-    schism::quote::shorten(&line, length)
+    schism_core::quote::shorten(&line, length)
 }
 
 fn describe_failure(assertion: &Assertion, source: &Source, id: String) -> Violation {

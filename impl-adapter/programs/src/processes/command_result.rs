@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 /// A command as a shell would read it.
 pub(super) fn describe_command(words: &[String]) -> String {
-    schism::quote::shell_words(without_variables(words))
+    schism_core::quote::shell_words(without_variables(words))
 }
 
 /// The words of a command without its variables, which may hold passwords.

@@ -4,14 +4,14 @@
 use crate::processes::action_state::ActionState;
 use crate::processes::system::Source;
 use crate::processes::workload::ClientRet;
-use schism::behaviour::Topic;
 use schism::history::Outcome;
-use schism::scrape::Scrape;
 use schism::spec::workload::Ret;
-use schism::trace::{DataDigest, End, Trace};
 use schism::verdict::{Failure, Violation};
 use schism::{Node, NodeId, Time};
 use schism_linux_kernel::{Ending, JobId, Output, guest};
+use schism_recording::behaviour::Topic;
+use schism_recording::scrape::Scrape;
+use schism_recording::trace::{DataDigest, End, Trace};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::time::Duration;
 

@@ -23,21 +23,23 @@ use super::system::{NodeSpec, RoleContainer, Source, Topology};
 use super::workload::{ErasedWorkload, Workload};
 use code::Code;
 use harness::SystemHarness;
-use schism::any_node::AnyOp;
-use schism::check::internal::{RunOptions, Watcher};
-use schism::check::{Capabilities, SimulatedSystem, TimeKind};
-use schism::expectation::{Expectation, ExpectedCondition};
-use schism::fault::{
+use schism::internal::Watcher;
+use schism::internal::{Capabilities, SimulatedSystem};
+use schism::{Error, Io, Nemesis, Schedule};
+use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
+use schism_core::expectation::{Expectation, ExpectedCondition};
+use schism_core::fault::{
     DiskFault, Fault, HostFault, LINK_RESETS, REMOVE_MEMBER, is_action_word, is_version_change,
 };
-use schism::kernel_version::{KernelBehaviour, KernelVersion};
-use schism::schedule::Action;
-use schism::scrape::{CPU_SECONDS, MEMORY_BYTES};
-use schism::simulator::Harness;
-use schism::{Error, Io, Nemesis, Schedule};
+use schism_core::run_options::RunOptions;
+use schism_core::schedule::Action;
 use schism_linux_kernel::{
     ASSERTION_FILE, Alias, Boot, IS_SUPPORTED, JobRoot, Limits, Machine, server_ports,
 };
+use schism_recording::scrape::{CPU_SECONDS, MEMORY_BYTES};
+use schism_search::any_node::AnyOp;
+use schism_search::saved_failure::TimeKind;
+use schism_simulator::Harness;
 use schism_target_file::faults::{is_of_moves, simulated_fault_support};
 use schism_target_file::search_path::{STANDARD_PATH, find_program};
 use server::Server;
@@ -218,7 +220,7 @@ fn search_path(system: &Topology, own: Option<String>, kernel: KernelVersion) ->
     };
     let standard = extend(system.path.clone());
     // If `path` comes first, the commands have it among their variables.
-    let users = schism::check::env_var("PATH").unwrap_or_default();
+    let users = schism::internal::env_var("PATH").unwrap_or_default();
     let whole = system.path.as_ref().map_or(users.clone(), |own| format!("{users}:{own}"));
     let names = system.possible_programs().into_iter();
     let names = names.filter(|(_, is_first)| !is_first || !kernel.has(KernelBehaviour::PathFirst));
@@ -249,7 +251,7 @@ impl SimulatedProcesses {
         judge: Option<&Arc<Judge>>,
     ) -> SimulatedProcesses {
         static FAMILIES: AtomicU64 = AtomicU64::new(0);
-        schism_linux_kernel::sampling::cancel_machines_if(schism::campaign::is_cancelled);
+        schism_linux_kernel::sampling::cancel_machines_if(schism_core::campaign::is_cancelled);
         let code = Arc::new(Code::new(Arc::clone(&system)));
         let version = |kernel| Simulated {
             system: Arc::clone(&system),
@@ -312,7 +314,7 @@ fn verify_disturbance(system: &Topology, name: &str) -> Result<(), Error> {
 
 impl SimulatedSystem for SimulatedProcesses {
     type Node = Server;
-    const DIAGNOSIS: schism::check::Diagnosis = crate::DIAGNOSIS;
+    const DIAGNOSIS: schism::internal::Diagnosis = crate::DIAGNOSIS;
 
     fn capabilities(&self) -> Capabilities {
         let mut capabilities = Capabilities::simulated();

@@ -6,7 +6,7 @@ pub(super) use schism_target_file::system::*;
 
 use super::links::{self, NetworkKind};
 use schism::Error;
-use schism::check::TimeKind;
+use schism_search::saved_failure::TimeKind;
 use std::path::Path;
 
 /// A system whose nodes are processes, as a target file describes it.

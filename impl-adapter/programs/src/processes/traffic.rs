@@ -22,12 +22,12 @@ pub(super) use message::Side;
 use delivery::{Calls, Delivery, PENDING_MAX};
 use evidence::{Response, TestRequests};
 use message::{Message, Part};
-use schism::behaviour::{Account, Entry, Topic};
-use schism::simulator::{Passage, PassageStage};
-use schism::trace::OwnChecks;
-use schism::traffic::{CLIENTS, Call, LOGIN, TrafficRecord};
 use schism::{NodeId, Time};
 use schism_linux_kernel::{Header, JobId, Output, Packet, SegmentKind};
+use schism_recording::behaviour::{Account, Entry, Topic};
+use schism_recording::trace::OwnChecks;
+use schism_recording::traffic::{CLIENTS, Call, LOGIN, TrafficRecord};
+use schism_simulator::{Passage, PassageStage};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// This number of closed connections is kept, since their last packets may still be on their way.

@@ -4,16 +4,16 @@ use super::{Mutant, all, find};
 use crate::Config;
 use crate::raft_rs::{Server, boot};
 use crate::tests::failures;
-use schism::judge::Property;
-use schism::judge::refines::Refines;
-use schism::observation::observe;
-use schism::saved_failure::SavedFailure;
-use schism::simulator::{Boot, Recording, execute};
 use schism::spec::map::Op;
 use schism::verdict::{Failure, Verdict};
-use schism::warning::WarningKind;
 use schism::{Schedule, check};
+use schism_core::warning::WarningKind;
+use schism_properties::judge::Property;
+use schism_properties::judge::refines::Refines;
 use schism_protocols::Raft;
+use schism_recording::observation::observe;
+use schism_search::saved_failure::SavedFailure;
+use schism_simulator::{Boot, Recording, execute};
 
 fn parse(text: &str) -> Schedule<Op> {
     text.parse().expect("the schedule is well-formed")

@@ -6,14 +6,14 @@ use crate::raft_rs::{Server, boot};
 use crate::targets::{MAX_SYNC_DELAY, raft_claim};
 use crate::tracing_logger::logger;
 use crate::{Config, Status};
-use schism::fact::Fact;
-use schism::generate::{Shape, generate};
 use schism::history::Outcome;
-use schism::saved_failure::SavedFailure;
-use schism::simulator::{Recording, execute};
 use schism::spec::map::{Map, Op};
-use schism::trace::EventKind;
 use schism::{Io, NodeId, Schedule, Seed, Time};
+use schism_recording::trace::EventKind;
+use schism_reference::fact::Fact;
+use schism_search::generate::{Shape, generate};
+use schism_search::saved_failure::SavedFailure;
+use schism_simulator::{Recording, execute};
 use schism_test_scale::cases;
 
 fn async_config() -> Config {

@@ -3,12 +3,12 @@
 use super::{DONE, Run, failures, has_settled, outcomes, run_with};
 use crate::Config;
 use crate::raft_rs::membership;
-use schism::fact::{Fact, NodeSet};
-use schism::generate::{Shape, generate};
-use schism::saved_failure::SavedFailure;
-use schism::simulator::Recording;
 use schism::spec::map::Map;
 use schism::{Nemesis, NodeId, Seed};
+use schism_reference::fact::{Fact, NodeSet};
+use schism_search::generate::{Shape, generate};
+use schism_search::saved_failure::SavedFailure;
+use schism_simulator::Recording;
 use schism_test_scale::cases;
 
 const CHANGES: &str = "survives crashes disturb:add-voter:1..5 disturb:add-learner:1..5 \
@@ -68,7 +68,7 @@ fn a_joint_configuration_is_left_automatically_or_by_a_step() {
 fn a_removed_node_need_not_catch_up_and_can_rejoin() {
     let gone = run("@elected disturb leader remove 3\n@+100ms c0 -> leader put k1 81");
     assert!(has_settled(&gone));
-    let probe = |told: &&schism::fact::FactRecord| match told.fact {
+    let probe = |told: &&schism_reference::fact::FactRecord| match told.fact {
         Fact::Applied { entry, .. } => entry.request.is_some_and(|r| r.client.0 == u32::MAX),
         _ => false,
     };

@@ -5,12 +5,12 @@ use crate::mutants;
 use crate::targets::{MAX_SYNC_DELAY, with_apply_stalls};
 use schism::check;
 use schism::check::{Check, CheckReport, CheckVerdict, RunVerdict};
-use schism::counterexample::PathStats;
-use schism::judge::refines::{Model, RefinementResult};
 use schism::spec::map::Op;
+use schism_properties::judge::refines::{Model, RefinementResult};
 use schism_protocols::Raft;
 use schism_protocols::raft::Bounds;
 use schism_protocols::raft::coverage::Coverage;
+use schism_search::counterexample::PathStats;
 
 const SMALL: Bounds = Bounds { terms: 2, requests: 1, ..Coverage::BOUNDS };
 

@@ -4,13 +4,13 @@
 use super::{HostStall, LiveCluster, Wire};
 use crate::Transport;
 use crate::runner::quiesce::quiesce;
-use schism::any_node::{erase_trace, restore_trace};
 use schism::check::RunVerdict;
 use schism::history::History;
-use schism::simulator::ending::{HealedCluster, Rules, find_violation};
-use schism::trace::{End, Trace};
 use schism::verdict::Violation;
 use schism::{Fact, Node, NodeId};
+use schism_recording::trace::{End, Trace};
+use schism_search::any_node::{erase_trace, restore_trace};
+use schism_simulator::ending::{HealedCluster, Rules, find_violation};
 use std::io::Result;
 
 impl<N: Node<Message: Wire>, T: Transport> HealedCluster<N> for LiveCluster<N, T> {

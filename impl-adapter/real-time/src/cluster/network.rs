@@ -4,10 +4,10 @@ use super::{LiveCluster, Wire};
 use crate::runner::backend::update_links;
 use crate::runner::state::ActiveLinkFault;
 use crate::{Direction, FaultyTransport, LinkFaults, PartitionState, Transport};
-use schism::fact::Config;
-use schism::fault::{LinkFault, Overflow};
-use schism::fault_timeline::recorder::ObservedCluster;
 use schism::{Node, NodeId, Role};
+use schism_core::fault::{LinkFault, Overflow};
+use schism_recording::fault_timeline::recorder::ObservedCluster;
+use schism_reference::fact::Config;
 
 impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
     /// The transport of one node, to inject faults.

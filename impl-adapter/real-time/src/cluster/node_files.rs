@@ -1,6 +1,6 @@
 //! A directory that serves as a node's disk in live runs.
 
-use schism::simulator::hosted_node::SavedFile;
+use schism_simulator::hosted_node::SavedFile;
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{Error, Result, Write};

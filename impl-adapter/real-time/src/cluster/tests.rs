@@ -4,13 +4,13 @@ use super::*;
 use crate::{MemoryTransport, UdpTransport};
 use schism::check;
 use schism::check::RunVerdict;
-use schism::fault::FaultKind;
-use schism::fault_timeline::Span;
-use schism::metric::Metric;
 use schism::spec::map::{Get, Put};
-use schism::trace::{End, StableLeaderInterval};
+use schism_core::fault::FaultKind;
+use schism_core::metric::Metric;
 use schism_raft::Config;
 use schism_raft::raft_rs::{self, Server};
+use schism_recording::fault_timeline::Span;
+use schism_recording::trace::{End, StableLeaderInterval};
 use std::path::PathBuf;
 
 /// A temporary folder for one test, deleted on drop.

@@ -213,7 +213,7 @@ impl Report {
         let file = folder.join(format!("resilience-{}.json", self.stamp));
         let text = serde_json::to_string_pretty(self)? + "\n";
         fs::create_dir_all(folder)?;
-        schism::result_file::write(&file, text).map(|()| file)
+        schism_base::result_file::write(&file, text).map(|()| file)
     }
 
     /// Reads a saved report.

@@ -1,10 +1,10 @@
 //! The part of a real-time cluster that differs between hosted nodes, processes and Maelstrom nodes.
 
 use super::state::{ClusterState, DownCause};
-use schism::fault::{ActionTraits, Fault};
 use schism::seed::Draws;
-use schism::simulator::Op;
 use schism::{ClientId, Node, NodeId, Spec, Time};
+use schism_core::fault::{ActionTraits, Fault};
+use schism_simulator::Op;
 use std::io::Result;
 use tokio::time::Instant;
 

@@ -1,10 +1,10 @@
 //! Keeps the runs that failed, because the same schedule can pass the next time if it runs in real time.
 
 use crate::lock;
-use schism::simulator::Op;
-use schism::trace::Trace;
 use schism::verdict::{Failure, Violation};
 use schism::{Node, Schedule};
+use schism_recording::trace::Trace;
+use schism_simulator::Op;
 use std::sync::Mutex;
 
 /// The failing runs of a check, the oldest first.

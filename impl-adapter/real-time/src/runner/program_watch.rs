@@ -2,10 +2,10 @@
 //! so that its record has the same events as one in virtual time.
 
 use crate::{Task, lock, printable};
-use schism::explain::line_start;
 use schism::history::Moment;
-use schism::trace::{EventKind, EventRecord};
 use schism::{NodeId, Time};
+use schism_recording::trace::{EventKind, EventRecord};
+use schism_report::explain::line_start;
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{Read, Result, Seek, SeekFrom};

@@ -4,15 +4,15 @@
 use super::backend::{Backend, change_paused, update_links};
 use super::state::{Clause, NodeState};
 use schism::history::Outcome;
-use schism::simulator::Ret;
-use schism::simulator::ending::{Ending, HealedCluster, Task};
-use schism::trace::{End, EventKind};
 use schism::{ClientId, NodeId};
+use schism_recording::trace::{End, EventKind};
+use schism_simulator::Ret;
+use schism_simulator::ending::{Ending, HealedCluster, Task};
 use std::io::Result;
 use std::time::Duration;
 use tokio::time::Instant;
 
-pub use schism::simulator::ending::{FIRST_PROBE, PROBE_PAUSE};
+pub use schism_simulator::ending::{FIRST_PROBE, PROBE_PAUSE};
 
 const NO_RECOVERY: Clause = Clause {
     property: "converges",

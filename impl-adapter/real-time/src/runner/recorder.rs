@@ -2,13 +2,13 @@
 //! the simulator, each record gets a moment of its own, with the time that the caller has measured.
 
 use super::program_watch::ProgramWatch;
-use schism::expectation::{ActiveExpectation, Expectation, NodeStatus, StatusChange};
-use schism::fact::{Config, FactLine, FactRecord, ReportedFact};
-use schism::fault::FaultKind;
 use schism::history::{Moment, Outcome};
-use schism::simulator::{ClientRequests, Op, Recording, Ret};
-use schism::trace::{End, EventKind, EventRecord, StepRecord, Trace, ViewRecord};
 use schism::{ClientId, Fact, Node, NodeId, RequestId, Time};
+use schism_core::expectation::{ActiveExpectation, Expectation, NodeStatus, StatusChange};
+use schism_core::fault::FaultKind;
+use schism_recording::trace::{End, EventKind, EventRecord, StepRecord, Trace, ViewRecord};
+use schism_reference::fact::{Config, FactLine, FactRecord, ReportedFact};
+use schism_simulator::{ClientRequests, Op, Recording, Ret};
 
 /// The record of a run.
 pub struct RunRecorder<N: Node> {
@@ -149,7 +149,7 @@ impl<N: Node> RunRecorder<N> {
             if let Fact::Custom { .. } = fact {
                 let Moment { time, order } = at;
                 self.trace.facts.push(FactRecord { time, order, node, incarnation, fact });
-                let kind = EventKind::Note(schism::fact_reader::describe_fact(line));
+                let kind = EventKind::Note(schism_recording::fact_reader::describe_fact(line));
                 self.trace.events.push(EventRecord { at, cause: None, node: Some(node), kind });
             } else {
                 self.record_fact(node, incarnation, fact, now);

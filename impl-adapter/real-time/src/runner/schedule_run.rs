@@ -7,18 +7,18 @@ use super::quiesce::end_all_faults;
 use super::state::{ActiveLinkFault, DownCause};
 use super::step_events::StepEvents;
 use super::timeline_recorder::FaultEnd;
-use schism::expectation::{Expectation, ExpectationWindow};
-use schism::fault::{
+use schism::history::Moment;
+use schism::{ClientId, NodeId, Seed, Spec, Time};
+use schism_core::expectation::{Expectation, ExpectationWindow};
+use schism_core::fault::{
     ActionTraits, ClockFault, DiskFault, Fault, MemberChange, RegionFault, Target,
 };
-use schism::history::Moment;
-use schism::judge::expectations;
-use schism::observation::observe;
-use schism::schedule::{Action, Schedule};
-use schism::simulator::step_plan::{StepPlan, has_answer};
-use schism::simulator::{ClaimGuard, LinkState, Op};
-use schism::trace::StepRecord;
-use schism::{ClientId, NodeId, Seed, Spec, Time};
+use schism_core::schedule::{Action, Schedule};
+use schism_properties::judge::expectations;
+use schism_recording::observation::observe;
+use schism_recording::trace::StepRecord;
+use schism_simulator::step_plan::{StepPlan, has_answer};
+use schism_simulator::{ClaimGuard, LinkState, Op};
 use std::collections::BTreeMap;
 use std::io::Result;
 use std::time::Duration;

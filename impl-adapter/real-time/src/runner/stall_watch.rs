@@ -3,7 +3,7 @@
 
 use crate::{Task, lock};
 use schism::Time;
-use schism::trace::Stalls;
+use schism_recording::trace::Stalls;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

@@ -4,16 +4,16 @@
 use super::recorder::RunRecorder;
 use super::stall_watch::StallWatch;
 use super::timeline_recorder::TimelineRecorder;
-use schism::expectation::{ClusterView, NodeStatus};
-use schism::fact::Config;
-use schism::fault::{LinkFault, Standing};
-use schism::fault_timeline::recorder::ObservedCluster;
-use schism::group::{GroupReport, GroupRoles};
-use schism::schedule::Timing;
-use schism::simulator::{ClaimGuard, GuardedNode, LinkState, Op};
-use schism::trace::{EventKind, Trace};
 use schism::verdict::{Failure, Violation};
 use schism::{Nemesis, Node, NodeId, Role, Schedule, Time};
+use schism_core::expectation::{ClusterView, NodeStatus};
+use schism_core::fault::{LinkFault, Standing};
+use schism_core::group::{GroupReport, GroupRoles};
+use schism_core::schedule::Timing;
+use schism_recording::fault_timeline::recorder::ObservedCluster;
+use schism_recording::trace::{EventKind, Trace};
+use schism_reference::fact::Config;
+use schism_simulator::{ClaimGuard, GuardedNode, LinkState, Op};
 use std::collections::BTreeMap;
 use std::mem::discriminant;
 use tokio::time::Instant;
@@ -32,7 +32,7 @@ pub struct ActiveLinkFault {
 pub enum DownCause {
     Crash,
     Stop,
-    PowerLoss(schism::fault::KeptData),
+    PowerLoss(schism_core::fault::KeptData),
     /// The program ended by itself.
     Exit,
 }
@@ -437,7 +437,7 @@ impl<N: Node> ClusterState<N> {
             }
             _ => None,
         });
-        trace.remarks.last_activity = schism::trace::LastActivity {
+        trace.remarks.last_activity = schism_recording::trace::LastActivity {
             leaders: trace.roles.contains(&"leader").then_some(leaders),
             output: output.collect(),
             healed_for: ended.time.since(self.quiesced_at.unwrap_or(ended.time)),

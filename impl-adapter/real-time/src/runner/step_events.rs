@@ -1,12 +1,12 @@
 //! Tells a [`StepPlan`] about the events in a real-time cluster that steps can wait for.
 
 use super::state::ClusterState;
-use schism::fault_timeline::recorder::ObservedCluster;
 use schism::history::Outcome;
-use schism::schedule::{Anchor, Schedule, When};
-use schism::simulator::step_plan::StepPlan;
-use schism::simulator::{ClaimGuard, Op};
 use schism::{Node, NodeId, Role};
+use schism_core::schedule::{Anchor, Schedule, When};
+use schism_recording::fault_timeline::recorder::ObservedCluster;
+use schism_simulator::step_plan::StepPlan;
+use schism_simulator::{ClaimGuard, Op};
 
 /// The nodes that lead, each with its term.
 type Leaders = Vec<(NodeId, u64)>;

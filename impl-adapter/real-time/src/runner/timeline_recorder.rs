@@ -5,11 +5,12 @@
 //! cut, or its time is over. So code that ends a fault doesn't have to report it. Faults that
 //! belong to no step, but were injected by hand, are detected the same way.
 
-use schism::fault::FaultKind;
-use schism::fault_timeline::FaultInterval;
-use schism::fault_timeline::recorder::{self, ObservedCluster, find_stable_leader};
-use schism::simulator::LinkState;
 use schism::{NodeId, Time};
+use schism_core::fault::FaultKind;
+use schism_recording::fault_timeline::FaultInterval;
+use schism_recording::fault_timeline::recorder;
+use schism_recording::fault_timeline::recorder::{ObservedCluster, find_stable_leader};
+use schism_simulator::LinkState;
 
 /// The records so far.
 #[derive(Default)]

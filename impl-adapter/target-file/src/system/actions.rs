@@ -4,12 +4,12 @@ use super::errors::KeyErrors;
 use super::keys::ActionKeys;
 use super::{RoleKeys, Topology, did_you_mean, invalid};
 use crate::template::Template;
-use schism::fault::{
+use schism::{Error, Nemesis, NodeId};
+use schism_core::fault::{
     ALL_ACTIONS, ActionSet, ActionTraits, Fault, FaultKind, MemberChange, REMOVE_MEMBER,
     action_of_word,
 };
-use schism::schedule::{Action, Schedule};
-use schism::{Error, Nemesis, NodeId};
+use schism_core::schedule::{Action, Schedule};
 use std::sync::Arc;
 
 /// A single member can lose its majority by any join.

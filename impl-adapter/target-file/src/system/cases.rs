@@ -3,9 +3,9 @@
 use super::Topology;
 use crate::template::Template;
 use schism::Error;
-use schism::expectation::ExpectedCondition;
-use schism::generate::{CaseStyle, Focus, Routing};
-use schism::schedule::{Action, Schedule, Timing};
+use schism_core::expectation::ExpectedCondition;
+use schism_core::schedule::{Action, Schedule, Timing};
+use schism_search::generate::{CaseStyle, Focus, Routing};
 
 impl Topology {
     pub fn case_style(&self) -> CaseStyle {

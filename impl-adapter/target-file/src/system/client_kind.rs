@@ -2,7 +2,7 @@
 
 use crate::template::{Scope, Template};
 use hyper::HeaderMap;
-use schism::schedule::parse_duration;
+use schism_core::schedule::parse_duration;
 use std::time::Duration;
 
 /// How clients speak to the nodes.

@@ -1,7 +1,7 @@
 //! The values that images and Compose files give the keys of a container.
 
 use crate::template::escape;
-use schism::quote;
+use schism_core::quote;
 
 /// The value of `health` that removes the check of an image.
 pub(super) const NO_CHECK: &str = "none";

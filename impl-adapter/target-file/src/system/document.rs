@@ -6,7 +6,7 @@ use super::keys::{Key, Kind, Rule, Scope, UNQUOTED_VERSION, VERSION, rules_of};
 use super::role_names::role_name;
 use super::values::{Canonical, REMOVED, canonical_name, to_text};
 use super::{PUT_GET_DELETE, absolute_folder, compose};
-use schism::secrets::Secrets;
+use schism_core::secrets::Secrets;
 use serde::de::{Deserialize, DeserializeOwned, IntoDeserializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! The errors of a target file. Each keeps its key and its table, so that the document can add the file and the line.
 
 use schism::Error;
-use schism::schedule::nearest_word;
+use schism_core::schedule::nearest_word;
 use std::fmt::{self, Display};
 
 /// The place at which a value is written.

@@ -4,8 +4,8 @@ use super::Topology;
 use super::errors::{KeyErrors, invalid};
 use regex::Regex;
 use schism::NodeId;
-use schism::behaviour::Account;
 use schism_linux_node::OutputScanner;
+use schism_recording::behaviour::Account;
 use std::sync::Arc;
 
 /// The patterns of one role.

@@ -3,7 +3,7 @@
 use super::errors::KeyErrors;
 use super::{RoleKeys, invalid};
 use crate::template::Template;
-use schism::scrape::{Scrape, sum_of};
+use schism_recording::scrape::{Scrape, sum_of};
 
 /// How to read something from a node.
 #[derive(Clone, Debug)]

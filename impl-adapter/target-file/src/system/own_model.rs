@@ -5,8 +5,8 @@ use super::{ClientKind, Promise, RoleKeys, SystemKeys, Topology, invalid, time_l
 use crate::own_operations::Patterns;
 use crate::template::Template;
 use schism::Error;
-use schism::check::internal::FAILED_SET_UP;
-use schism::trace::{End, Trace};
+use schism::internal::FAILED_SET_UP;
+use schism_recording::trace::{End, Trace};
 use std::path::PathBuf;
 use std::time::Duration;
 

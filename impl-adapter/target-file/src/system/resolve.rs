@@ -12,8 +12,8 @@ use super::{
     time_limit,
 };
 use crate::faults::NetworkKind;
-use schism::fault::NamedNode;
 use schism::{Error, Nemesis, NodeId};
+use schism_core::fault::NamedNode;
 use std::sync::{Arc, Once};
 
 impl NodeSpec {
@@ -229,8 +229,11 @@ impl Topology {
     }
 
     fn verify_flush(&self) -> Result<(), KeyErrors> {
-        let has_flush =
-            self.action_set().all.iter().any(|it| it.name == schism::flushes::FLUSH_ACTION);
+        let has_flush = self
+            .action_set()
+            .all
+            .iter()
+            .any(|it| it.name == schism_recording::flushes::FLUSH_ACTION);
         if self.promise == Promise::DurableAfterFlush && !has_flush {
             let text =
                 "`durable-after-flush` needs a table [actions.flush] with the command that flushes";

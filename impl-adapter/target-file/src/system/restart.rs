@@ -2,8 +2,8 @@
 
 use super::errors::KeyErrors;
 use super::{NodeSpec, RoleKeys, Topology, invalid};
-use schism::kernel_version::{KernelBehaviour, KernelVersion};
-use schism::schedule::parse_duration;
+use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
+use schism_core::schedule::parse_duration;
 use std::time::Duration;
 
 /// The default of systemd and of Docker.

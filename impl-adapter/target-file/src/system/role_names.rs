@@ -1,6 +1,6 @@
 //! The names that a role can have.
 
-use schism::schedule::is_role;
+use schism_core::schedule::is_role;
 
 /// Words that have another meaning in schedules or in lookups.
 pub(super) const RESERVED_NAMES: [&str; 14] = [

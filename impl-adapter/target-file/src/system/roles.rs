@@ -5,12 +5,12 @@ use super::search_order::path_variable;
 use super::{Role, RoleKeys, Topology, did_you_mean, invalid};
 use crate::sources::read_text;
 use crate::template::{Template, is_assignment};
-use schism::check::TimeKind;
-use schism::check::internal::SystemParts;
-use schism::fault::{Fault, FaultKind, TO_THE_END, TestKind, is_version_change};
-use schism::kernel_version::{KernelBehaviour, KernelVersion};
-use schism::schedule::Action;
 use schism::{Error, Nemesis, Schedule};
+use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
+use schism_core::fault::{Fault, FaultKind, TO_THE_END, TestKind, is_version_change};
+use schism_core::schedule::Action;
+use schism_search::generate::whole_system::SystemParts;
+use schism_search::saved_failure::TimeKind;
 use std::path::{Component, Path};
 
 impl RoleKeys {
@@ -191,8 +191,8 @@ impl Topology {
                 Err(Error::new("a request needs the key `client`; `run` starts a test command"))
             }
             action => action.targets().into_iter().try_for_each(|target| match target {
-                schism::fault::Target::Role(name) => self.verify_name(name),
-                schism::fault::Target::Node(_) => Ok(()),
+                schism_core::fault::Target::Role(name) => self.verify_name(name),
+                schism_core::fault::Target::Node(_) => Ok(()),
             }),
         })
     }
@@ -223,7 +223,7 @@ impl Topology {
         let nodes = self.named_nodes();
         let mut known: Vec<&str> =
             nodes.iter().flat_map(|node| [&*node.role, &node.name]).collect();
-        known.extend(["leader", "follower", schism::fault::OLDEST_LEADER]);
+        known.extend(["leader", "follower", schism_core::fault::OLDEST_LEADER]);
         // Facts can add groups while the system runs.
         let name = name.split_once('@').map_or(name, |(role, _)| role);
         if nodes.is_empty() || known.contains(&name) {

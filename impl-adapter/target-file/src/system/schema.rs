@@ -2,7 +2,7 @@
 
 use super::keys::{Key, Kind, Level, Rule};
 use regex::Regex;
-use schism::fact::ReportedFact;
+use schism_reference::fact::ReportedFact;
 use serde_json::{Map, Value, json};
 use std::sync::LazyLock;
 

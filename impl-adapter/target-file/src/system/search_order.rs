@@ -3,7 +3,7 @@
 use super::{NodeSpec, RoleKeys, Topology};
 use crate::search_path::{expand_versions, find_executable, find_program};
 use crate::template::Template;
-use schism::check::env_var;
+use schism::internal::env_var;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 

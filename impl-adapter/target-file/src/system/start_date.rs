@@ -5,7 +5,7 @@ use super::errors::KeyErrors;
 use super::keys::SystemKeys;
 use super::{Topology, invalid};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use schism::kernel_version::{KernelBehaviour, KernelVersion};
+use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
 use schism_linux_kernel::{ImageFile, ImageRoot, START_DATE};
 use std::collections::{BTreeSet, VecDeque};
 use std::fs;

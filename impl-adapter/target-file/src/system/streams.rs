@@ -2,7 +2,7 @@
 
 use super::errors::{KeyErrors, invalid};
 use super::{ClientKind, Promise, SystemKeys};
-use schism::judge::workload::Delivery;
+use schism_properties::judge::workload::Delivery;
 
 /// The name of the workload, and that of its counterpart in Jepsen and Maelstrom.
 pub(super) const NAMES: [&str; 2] = ["stream", "kafka"];

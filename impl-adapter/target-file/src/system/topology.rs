@@ -15,11 +15,11 @@ use crate::system::{
     ClientKind, JudgeCommand, Login, MembershipClaim, Promise, Source, TestFolder,
 };
 use crate::template::Template;
-use schism::availability::Availability;
-use schism::check::TimeKind;
-use schism::fault::NamedNode;
 use schism::spec::workload::Workload;
 use schism::{Error, Nemesis, NodeId};
+use schism_core::availability::Availability;
+use schism_core::fault::NamedNode;
+use schism_search::saved_failure::TimeKind;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
@@ -72,10 +72,11 @@ pub struct Topology {
     pub promise: Promise,
     pub judge: Option<JudgeCommand>,
     pub membership: Option<MembershipClaim>,
-    pub skipped_clauses: Vec<schism::reference::Clause>,
+    pub skipped_clauses: Vec<schism_reference::Clause>,
     pub survives: Nemesis,
     pub availability: Option<Availability>,
-    pub warning_levels: Vec<(schism::warning::WarningKind, schism::warning::WarningLevel)>,
+    pub warning_levels:
+        Vec<(schism_core::warning::WarningKind, schism_core::warning::WarningLevel)>,
 
     pub client_timeout: Duration,
     /// Whether the file states the client timeout, so that it also counts for replays.

@@ -9,8 +9,8 @@ use crate::search_path::find_program;
 use crate::sources::{self, is_below, path_to, with_mentioned_neighbours};
 use crate::template::Template;
 use schism::Error;
-use schism::check::{SourceFiles, Sources, env_var};
-use schism::saved_failure::conditions::SystemDigests;
+use schism::internal::{SourceFiles, Sources, env_var};
+use schism_search::saved_failure::conditions::SystemDigests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 

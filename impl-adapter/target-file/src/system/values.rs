@@ -7,9 +7,9 @@ use super::groups::is_group_name;
 use super::key_aliases::main_key_name;
 use super::keys::{GROUP_KEYS, Key, Kind, Level, Rule};
 use super::role_names::RESERVED_NAMES;
-use schism::fault::REMOVE_MEMBER;
-use schism::quote;
-use schism::schedule::is_role;
+use schism_core::fault::REMOVE_MEMBER;
+use schism_core::quote;
+use schism_core::schedule::is_role;
 use toml::{Table, Value};
 
 /// The value that removes an inherited key.

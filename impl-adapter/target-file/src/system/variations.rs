@@ -5,9 +5,9 @@ use super::keys::ActionKeys;
 use super::{ClientKind, RoleKeys, Source, SystemKeys, Topology, did_you_mean, invalid};
 use crate::template::{PLACEHOLDERS, is_name};
 use schism::Error;
-use schism::check::internal::ProgramTraits;
-use schism::fault::Fault;
-use schism::schedule::{is_setting_value, parse_size};
+use schism::internal::ProgramTraits;
+use schism_core::fault::Fault;
+use schism_core::schedule::{is_setting_value, parse_size};
 use std::ops::RangeInclusive;
 
 impl SystemKeys {

@@ -2,7 +2,7 @@
 
 use super::Promise;
 use super::errors::{KeyErrors, invalid};
-use schism::warning::{WarningKind, WarningLevel};
+use schism_core::warning::{WarningKind, WarningLevel};
 use std::collections::BTreeMap;
 
 /// The name that stands for each kind without an entry of its own.

@@ -5,8 +5,8 @@ use crate::broker::{Broker, boot};
 use crate::spec::Op;
 use crate::targets::topic_log_check;
 use schism::check::RunVerdict;
-use schism::saved_failure::SavedFailure;
 use schism::{Io, Schedule};
+use schism_search::saved_failure::SavedFailure;
 
 fn verdict(
     boot: impl Fn(&mut Io<Broker>) -> Broker + Send + Sync + 'static,

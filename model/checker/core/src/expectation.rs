@@ -1,11 +1,11 @@
 //! Expectations in scenarios, such as "within 2 s all nodes follow one leader", and what a run
 //! records so that they can be checked.
 
-use schism_reference::fact::NodeSet;
 use crate::fault::Target;
 use schism_history::history::Moment;
 use schism_history::id::{ClientId, NodeId};
 use schism_history::time::Time;
+use schism_reference::fact::NodeSet;
 use std::borrow::Cow;
 use std::time::Duration;
 

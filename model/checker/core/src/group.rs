@@ -1,10 +1,10 @@
 //! Replication groups, for systems with several logs: shards, multi-Raft, or a database beside its coordinator.
 
-use schism_reference::fact::{Fact, NodeSet};
 use crate::fault::{OLDEST_LEADER, Target};
 use crate::node::{Effect, Io, Node, Role};
 use crate::schedule::Schedule;
 use schism_history::id::NodeId;
+use schism_reference::fact::{Fact, NodeSet};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};

@@ -2,7 +2,6 @@
 
 use crate::disk::{Disk, StoredFiles};
 use crate::expectation::ClusterView;
-use schism_reference::fact::{Fact, ReportedFact};
 use crate::fault::HostState;
 use crate::group::GroupReport;
 use crate::warning::{Survey, SurveyScope};
@@ -11,6 +10,7 @@ use schism_history::id::{NodeId, RequestId, SyncToken, TimerId};
 use schism_history::seed::Seed;
 use schism_history::spec::Spec;
 use schism_history::time::{Time, micros};
+use schism_reference::fact::{Fact, ReportedFact};
 use std::any::Any;
 use std::cell::Cell;
 use std::fmt::Debug;

@@ -12,7 +12,6 @@ pub use acked_writes::{AckedWrites, count_acked_writes};
 
 use crate::experiment::RunProfile;
 use hdrhistogram::Histogram;
-use schism_reference::fact::{Fact, MemberFact, MemberStatus};
 use schism_core::fault::FaultKind;
 use schism_core::gauge::GaugeRecord;
 use schism_core::node::Node;
@@ -21,6 +20,7 @@ use schism_history::id::NodeId;
 use schism_history::time::{Time, micros};
 use schism_recording::observation::observe;
 use schism_recording::trace::Trace;
+use schism_reference::fact::{Fact, MemberFact, MemberStatus};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;

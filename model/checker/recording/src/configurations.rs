@@ -88,9 +88,9 @@ impl Configurations {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_reference::fact::{Entry, NodeSet};
     use schism_history::id::NodeId;
     use schism_history::time::Time;
+    use schism_reference::fact::{Entry, NodeSet};
 
     #[test]
     fn a_configuration_ends_once_its_entry_cannot_be_committed() {

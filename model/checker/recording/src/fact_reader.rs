@@ -11,15 +11,17 @@ use crate::behaviour::{Entry as Counts, Topic};
 use crate::trace::Remarks;
 use fields::Fields;
 pub use fields::shorten;
-use schism_reference::fact::{Accuracy, Config, Entry, Fact, Field, MemberFact, NodeSet, ReportedFact};
+use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
 use schism_core::fault::NamedNode;
 pub use schism_core::group::intern;
 use schism_core::group::{GroupReport, name_of};
-use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
 use schism_core::node::Role;
 use schism_history::history::History;
 use schism_history::id::{NodeId, RequestId};
 use schism_history::spec::Spec;
+use schism_reference::fact::{
+    Accuracy, Config, Entry, Fact, Field, MemberFact, NodeSet, ReportedFact,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of different names of the user's own facts in one run, and of unknown names of nodes.

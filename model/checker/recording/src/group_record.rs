@@ -4,7 +4,6 @@
 
 use crate::configurations::Configurations;
 use crate::trace::{EventKind, EventRecord, Trace};
-use schism_reference::fact::{Config, Fact, FactRecord, NodeSet};
 use schism_core::fault::{Nemesis, Target};
 use schism_core::group::{GroupReport, GroupRoles, escape, intern, role_target};
 use schism_core::node::{Node, Role};
@@ -12,6 +11,7 @@ use schism_core::schedule::is_role;
 use schism_history::history::Moment;
 use schism_history::id::NodeId;
 use schism_history::time::Time;
+use schism_reference::fact::{Config, Fact, FactRecord, NodeSet};
 use std::collections::BTreeMap;
 
 /// The number of a node's roles that are tried in its place when a failure is generalised.

@@ -5,10 +5,10 @@ use crate::fault_timeline::FaultTimeline;
 use crate::trace::Recording;
 use crate::trace::{BackupRecord, DataDigest, End, StableLeaderInterval, Trace, ViewRecord};
 use schism_core::expectation::ExpectationLog;
-use schism_reference::fact::{FactLine, FactRecord};
 use schism_core::gauge::GaugeRecord;
 use schism_core::node::{Node, Op, Ret};
 use schism_history::history::{History, Moment};
+use schism_reference::fact::{FactLine, FactRecord};
 use std::cell::Cell;
 
 /// The part of a run that a property can see.

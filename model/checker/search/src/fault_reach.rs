@@ -2,9 +2,9 @@
 //! noticed them.
 
 use crate::any_node::AnyNode;
-use schism_reference::fact::{Fact, MemberFact, MemberStatus};
 use schism_recording::fault_timeline::Span;
 use schism_recording::trace::Trace;
+use schism_reference::fact::{Fact, MemberFact, MemberStatus};
 use std::time::Duration;
 
 /// The length and the effects of the faults in some runs.

@@ -9,8 +9,8 @@ mod probes;
 
 use super::run_step::NoEffectReason;
 use super::{Harness, Run, Simulator};
-use schism_core::availability::{AVAILABLE, Adversity, Availability, Guarantee};
 use schism_base::kernel_version::KernelBehaviour;
+use schism_core::availability::{AVAILABLE, Adversity, Availability, Guarantee};
 use schism_core::node::Node;
 use schism_history::id::NodeId;
 use schism_recording::behaviour::{Entry, Topic};

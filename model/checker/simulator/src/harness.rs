@@ -10,7 +10,6 @@ use super::{
     Simulator,
 };
 use schism_core::expectation::NodeStatus;
-use schism_reference::fact::Fact;
 use schism_core::node::{Event, Io, Node, Role};
 use schism_core::schedule::Schedule;
 use schism_history::history::Operation;
@@ -21,6 +20,7 @@ use schism_history::time::Time;
 use schism_recording::behaviour::BehaviourRecorder;
 use schism_recording::landmark::Cause;
 use schism_recording::trace::{End, EventKind, Trace};
+use schism_reference::fact::Fact;
 use std::time::Duration;
 
 /// The bits of a schedule's seed that have no part in the set-up. Runs that differ only in them and in their

@@ -6,13 +6,13 @@
 
 use super::{Boot, Ret, panic_guard};
 use schism_core::expectation::ClusterView;
-use schism_reference::fact::Fact;
 use schism_core::group::GroupReport;
 use schism_core::node::{Effect, Event, Io, Node, Role};
 use schism_history::history::{Moment, Outcome};
 use schism_history::id::{NodeId, RequestId, SyncToken, TimerId};
 use schism_history::seed::Seed;
 use schism_recording::trace::End;
+use schism_reference::fact::Fact;
 use std::rc::Rc;
 use std::time::Duration;
 

@@ -5,8 +5,8 @@
 use super::Simulator;
 use super::claim_guard::count_units;
 use super::process::Process;
-use schism_core::fault::Fault;
 use schism_base::invariant;
+use schism_core::fault::Fault;
 use schism_core::node::Node;
 use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};

@@ -1,8 +1,8 @@
 //! Which links are cut or held, and how each step changes that. The simulator and all clusters that
 //! run in real time use this state, so a partition has one meaning everywhere.
 
-use schism_core::fault::{Fault, Target};
 use schism_base::invariant;
+use schism_core::fault::{Fault, Target};
 use schism_history::id::NodeId;
 use std::collections::BTreeSet;
 use std::time::Duration;

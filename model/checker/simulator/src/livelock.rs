@@ -6,7 +6,6 @@
 
 use super::Simulator;
 use super::event_queue::MessageInTransit;
-use schism_reference::fact::Fact;
 use schism_core::node::Node;
 use schism_history::history::Outcome;
 use schism_history::id::{NodeId, join_nodes};
@@ -14,6 +13,7 @@ use schism_history::seed::Seed;
 use schism_history::time::Time;
 use schism_history::verdict::{Failure, LIVELOCK, Violation};
 use schism_recording::trace::End;
+use schism_reference::fact::Fact;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -3,8 +3,8 @@
 //! faults of links, and [`LinkState`] decides which links are cut or held.
 
 use super::LinkState;
-use schism_core::fault::{FaultKind, LinkFault};
 use schism_base::invariant;
+use schism_core::fault::{FaultKind, LinkFault};
 use schism_core::schedule::{Noise, Timing};
 use schism_history::id::NodeId;
 use schism_history::seed::Seed;

@@ -3,11 +3,11 @@
 use super::Simulator;
 use super::claim_guard::resolve_group;
 use schism_core::expectation::{ClusterView, NodeStatus, StatusChange};
-use schism_reference::fact::{Fact, FactRecord};
 use schism_core::group::{GroupReport, escape};
 use schism_core::node::Node;
 use schism_history::id::NodeId;
 use schism_recording::trace::{EventKind, ViewRecord};
+use schism_reference::fact::{Fact, FactRecord};
 
 impl<N: Node> Simulator<'_, N> {
     /// Records the role, view and status of a node after an event.

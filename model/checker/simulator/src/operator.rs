@@ -4,7 +4,6 @@
 use super::process::DownCause;
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{ClaimGuard, Inspector, Lane, QueuedEvent, Ret, Run, Simulator};
-use schism_reference::fact::Fact;
 use schism_core::fault::{ActionTraits, Fault, FaultKind, MemberChange, Seen, Standing, Target};
 use schism_core::node::Node;
 use schism_core::schedule::Action;
@@ -13,6 +12,7 @@ use schism_history::id::NodeId;
 use schism_history::seed::Seed;
 use schism_history::time::Time;
 use schism_recording::trace::{EventKind, Trace};
+use schism_reference::fact::Fact;
 use std::hash::Hash;
 use std::time::Duration;
 

@@ -2,7 +2,6 @@
 
 use super::ending::commit_progress::CommitProgress;
 use super::{Run, Simulator};
-use schism_reference::fact::{Accuracy, Fact, FactLine, MemberFact, ReportedFact};
 use schism_core::fault::Seen;
 use schism_core::node::{Node, Role};
 use schism_history::id::NodeId;
@@ -10,6 +9,7 @@ use schism_history::seed::Seed;
 use schism_recording::fact_reader::describe_fact;
 use schism_recording::fact_reader::{FactReader, Leadership, Reading, Record};
 use schism_recording::trace::EventKind;
+use schism_reference::fact::{Accuracy, Fact, FactLine, MemberFact, ReportedFact};
 use std::hash::Hash;
 use std::time::Duration;
 

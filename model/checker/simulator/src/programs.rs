@@ -4,11 +4,11 @@
 use super::process::{DownCause, PendingCrash};
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{Run, Simulator};
+use schism_base::kernel_version::KernelBehaviour;
 use schism_core::fault::{
     ActiveStall, CrashPoint, EffectKind, Fault, FileCall, FileOperation, Seen, without_numbers,
 };
 use schism_core::fault::{KeptPages, StallPlan, Target, UPGRADES};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_core::node::{Effect, Node};
 use schism_core::schedule::Action;
 use schism_history::id::NodeId;

@@ -12,7 +12,6 @@
 use super::admin_requests::OpenRequest;
 use super::ending::{Ending, HealedCluster, Pace, Rules, Task, find_violation};
 use super::{Lane, Op, QueuedEvent, Run, Simulator};
-use schism_reference::fact::{FactRecord, NodeSet};
 use schism_core::fault::{Fault, OperatorStep};
 use schism_core::node::Node;
 use schism_core::run_options::RunOptions;
@@ -24,6 +23,7 @@ use schism_history::verdict::Violation;
 use schism_properties::judge::expectations;
 use schism_recording::observation::observe;
 use schism_recording::trace::{End, EventKind, Trace};
+use schism_reference::fact::{FactRecord, NodeSet};
 use schism_reference::membership::Group;
 use std::cell::RefCell;
 

@@ -4,13 +4,13 @@
 use super::run_step::NoEffectReason;
 use super::{Lane, QueuedEvent, Simulator};
 use schism_core::availability::{Adversity, Amount, Availability};
-use schism_reference::fact::{Config, Fact, FactRecord, NodeSet};
 use schism_core::fault::Target;
 use schism_core::node::Node;
 use schism_core::schedule::Action;
 use schism_history::id::NodeId;
 use schism_history::id::join_nodes;
 use schism_history::time::{Time, micros};
+use schism_reference::fact::{Config, Fact, FactRecord, NodeSet};
 use std::collections::BTreeMap;
 
 /// Some nodes, and how many of them may be away.

@@ -4,7 +4,6 @@
 use super::event_queue::QueuedEvent;
 use super::process::Process;
 use super::{Boot, Nodes, Op, Recording, Simulator, trace_recorder};
-use schism_reference::fact::{Fact, ProtocolMessage};
 use schism_core::fault::Fault;
 use schism_core::node::Node;
 use schism_core::schedule::Schedule;
@@ -13,6 +12,7 @@ use schism_history::seed::Seed;
 use schism_history::sorting::sort;
 use schism_history::time::Time;
 use schism_recording::trace::{End, Trace};
+use schism_reference::fact::{Fact, ProtocolMessage};
 use std::collections::BTreeMap;
 
 mod identity;

@@ -3,10 +3,10 @@
 
 use super::process::{DownCause, PendingCrash, Process, Shutdown};
 use super::{ClaimGuard, DeferredAction, GuardedNode, Op, Simulator};
+use schism_base::invariant;
 use schism_core::expectation::{ActiveExpectation, Expectation, ExpectationWindow, Load};
 use schism_core::fault::{CrashPoint, Fault, KeptData, RegionFault, Target, is_version_change};
 use schism_core::group::GroupRoles;
-use schism_base::invariant;
 use schism_core::node::{Event, Node, Role};
 use schism_core::schedule::Action;
 use schism_history::id::NodeId;

@@ -2,10 +2,10 @@
 
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{DeferredAction, Simulator};
+use schism_base::kernel_version::KernelBehaviour;
 use schism_core::fault::{
     ActiveStall, END_OF_PREEMPTION, StallEvent, StallPlan, Target, ThreadDelay,
 };
-use schism_base::kernel_version::KernelBehaviour;
 use schism_core::node::Node;
 use schism_history::id::NodeId;
 use schism_history::seed::Seed;

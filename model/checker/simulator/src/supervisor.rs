@@ -7,8 +7,8 @@
 use super::panic_guard::CallFailure;
 use super::process::DownCause;
 use super::{DeferredAction, Simulator};
-use schism_core::fault::SupervisedExit;
 use schism_base::kernel_version::KernelBehaviour;
+use schism_core::fault::SupervisedExit;
 use schism_core::node::Node;
 use schism_history::id::NodeId;
 use schism_history::time::Time;

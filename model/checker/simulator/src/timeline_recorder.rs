@@ -6,7 +6,6 @@
 //! are still active, so that this is not tracked in a second place.
 
 use super::{Recording, Simulator};
-use schism_reference::fact::Config;
 use schism_core::fault::{ClockFault, DiskFault, Fault, FaultKind, RegionFault};
 use schism_core::node::{Node, Role};
 use schism_core::schedule::Action;
@@ -17,6 +16,7 @@ use schism_recording::fault_timeline::recorder::{
 };
 use schism_recording::fault_timeline::{FaultInterval, FaultTimeline};
 use schism_recording::trace::StableLeaderInterval;
+use schism_reference::fact::Config;
 use std::time::Duration;
 
 /// The timeline so far, and which parts of it have to be updated.

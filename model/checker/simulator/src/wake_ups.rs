@@ -3,8 +3,8 @@
 
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{DeferredAction, QueuedEvent, Run, Simulator};
-use schism_core::fault::{Fault, Target};
 use schism_base::kernel_version::KernelBehaviour;
+use schism_core::fault::{Fault, Target};
 use schism_core::node::Node;
 use schism_core::schedule::Schedule;
 use schism_history::id::NodeId;

@@ -1,9 +1,8 @@
 //! Gives all protocol models the same type, [`ModelEntry`], so that `schism explore` can list and
 //! search any of them.
 
-use schism::campaign::StopFlag;
 use schism::explorer::Explorer;
-use schism::reference::symmetry::RenameNodes;
+use schism_core::campaign::StopFlag;
 use schism_protocols::isr::Isr;
 use schism_protocols::protocol_model::{Bound, ProtocolModel};
 use schism_protocols::raft::Raft;
@@ -12,6 +11,7 @@ use schism_protocols::search::{
     check_liveness_while,
 };
 use schism_protocols::swim::Swim;
+use schism_reference::symmetry::RenameNodes;
 use std::time::{Duration, Instant};
 
 /// All models that `explore` knows.

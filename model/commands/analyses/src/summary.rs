@@ -1,6 +1,5 @@
 //! The facts about a file that every report has: what it holds, and how much its reads can show.
 
-use schism::explain::format_count;
 use schism::history::Operation;
 use schism::spec::Spec;
 use schism::spec::object::{Object, ObjectKind, Op, Value};
@@ -8,6 +7,7 @@ use schism::spec::workload::AnyWorkload;
 use schism_history::evidence::{Evidence, ReadBack};
 use schism_history::formats::history_builder::{HistoryBuilder, RecordedHistory, initial_write};
 use schism_history::formats::{HistoryReader, KeyNames};
+use schism_report::explain::format_count;
 
 /// The facts about the file itself.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -159,7 +159,7 @@ pub(crate) fn completions(
     let scenarios = cli.scenarios.iter().map(crate::scenario::RegisteredScenario::full_name);
     let names = cli.entries.iter().map(|entry| entry.name.clone()).chain(scenarios);
     // The script would run other characters as code. A command ends soon, so the names stay until then.
-    let is_plain = |name: &String| schism::quote::shell(name) == *name;
+    let is_plain = |name: &String| schism_core::quote::shell(name) == *name;
     let names: Vec<&'static str> = names.filter(is_plain).map(|name| &*name.leak()).collect();
     let mut program = super::command(name, &cli.subcommands);
     let kinds = crate::init::kinds(cli);

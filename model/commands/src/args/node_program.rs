@@ -1,9 +1,10 @@
 //! The arguments of targets whose nodes are started by a command. Their options have the names that
 //! Maelstrom uses; the target parses their values.
 
-use schism::check::{Settings, TimeKind};
-use schism::quote;
-use schism::secrets::Secrets;
+use schism::internal::Settings;
+use schism_core::quote;
+use schism_core::secrets::Secrets;
+use schism_search::saved_failure::TimeKind;
 
 pub(super) const HEADING: &str = "Options of Maelstrom targets";
 

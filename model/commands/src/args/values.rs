@@ -2,10 +2,10 @@
 
 use crate::matrix::Weights;
 use crate::options::RefinementModel;
-use schism::campaign::Effort;
-use schism::check::ConstantFault;
-use schism::fault::{FaultKind, Nemesis};
-use schism::metric::MetricLimit;
+use schism::internal::ConstantFault;
+use schism_core::campaign::Effort;
+use schism_core::fault::{FaultKind, Nemesis};
+use schism_core::metric::MetricLimit;
 use schism_protocols::protocol_model::ProtocolModel;
 use schism_protocols::raft::coverage::Coverage;
 use schism_protocols::raft::{Bounds, Raft};
@@ -48,7 +48,7 @@ pub(super) fn schedules(text: &str) -> Result<u64, String> {
 /// # Errors
 /// The text is no time above 0.
 pub fn seconds(text: &str) -> Result<Duration, String> {
-    let micros = schism::schedule::parse_micros(text).ok();
+    let micros = schism_core::schedule::parse_micros(text).ok();
     let seconds = text.parse().ok().or(micros.map(|micros| micros as f64 / 1e6));
     let seconds = seconds.filter(|seconds| *seconds > 0.0);
     let span = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
@@ -64,7 +64,7 @@ pub(super) fn speed(text: &str) -> Result<f64, String> {
 }
 
 pub(super) fn seed(text: &str) -> Result<u64, String> {
-    schism::schedule::parse_seed(text).ok_or_else(|| {
+    schism_core::schedule::parse_seed(text).ok_or_else(|| {
         "expected a number below 2^64, in decimal such as 42 or in hex such as 0x2a".to_owned()
     })
 }

@@ -1,8 +1,8 @@
 //! The tables of a calibration, for terminals and for Markdown pages.
 
 use super::{Calibration, MutantResult, SearchStats};
-use schism::explain::{format_count, format_number};
-use schism::quote;
+use schism_core::quote;
+use schism_report::explain::{format_count, format_number};
 
 /// Shown instead of a value if too many searches were cut off.
 const NONE: &str = "–";

@@ -5,11 +5,11 @@ use crate::options::with_judging_options;
 use crate::program::Program;
 use crate::run_store::Presentation;
 use crate::target::{Entry, Target};
-use schism::campaign::{Effort, ReplayRuns, Shard, StopFlag};
-use schism::check::Thoroughness;
-use schism::explain::SuggestedCommand;
-use schism::fault::{FaultKind, Nemesis};
+use schism::internal::Thoroughness;
+use schism_core::campaign::{Effort, ReplayRuns, Shard, StopFlag};
+use schism_core::fault::{FaultKind, Nemesis};
 use schism_protocols::{RaftCoverage, follow_paths};
+use schism_report::explain::SuggestedCommand;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 

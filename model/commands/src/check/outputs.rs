@@ -13,7 +13,7 @@ use crate::output_file::OutputFile;
 use crate::run_store::RunStore;
 use crate::scenario::PREFIX;
 use schism::check::CheckVerdict;
-use schism::explain::format_count;
+use schism_report::explain::format_count;
 
 pub(super) struct Outputs {
     pub json: JsonOutput,

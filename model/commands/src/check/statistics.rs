@@ -2,9 +2,10 @@
 
 use crate::json::json_object;
 use schism::check::CheckReport;
-use schism::check::internal::{DistinctFailure, FailureStatus, Parent};
-use schism::explain::{Report, ReportTopic, format_count, format_number, printable};
-use schism::saved_failure::KNOWN;
+use schism_report::explain::{Report, ReportTopic, format_count, format_number, printable};
+use schism_search::case::Parent;
+use schism_search::failures::{DistinctFailure, FailureStatus};
+use schism_search::saved_failure::KNOWN;
 use serde::Serialize;
 
 const fn status_word(failure: &DistinctFailure) -> &'static str {

@@ -8,12 +8,14 @@ use crate::run_store::RunStore;
 use crate::schedule_input::ScheduleInput;
 use crate::target::Entry;
 use schism::Check;
-use schism::any_node::AnyNode;
-use schism::campaign::{self, CaseTimeout, Effort};
-use schism::check::{CheckReport, CheckVerdict, Confirmation, ReplayResult, RunVerdict, Stopwatch};
+use schism::check::{CheckReport, CheckVerdict, ReplayResult, RunVerdict};
 use schism::error::Error;
-use schism::explain::{format_count, labelled};
+use schism::internal::{Confirmation, Stopwatch};
 use schism::verdict::{Failure, Violation};
+use schism_core::campaign;
+use schism_core::campaign::{CaseTimeout, Effort};
+use schism_report::explain::{format_count, labelled};
+use schism_search::any_node::AnyNode;
 use serde::Serialize;
 
 /// Number of runs if the user names none.

@@ -3,7 +3,7 @@
 
 use crate::console::CliError;
 use crate::{Cli, is_target_file};
-use schism::check::SourceFiles;
+use schism::internal::SourceFiles;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;

@@ -2,8 +2,8 @@
 
 use super::{Contents, SCRIPT, tool_version};
 use crate::program::Program;
-use schism::html_report::Article;
-use schism::quote::{markdown, markdown_code};
+use schism_core::quote::{markdown, markdown_code};
+use schism_report::html_report::Article;
 
 /// A block of code that nothing in the text can end.
 fn block(text: &str) -> String {

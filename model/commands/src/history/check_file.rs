@@ -7,11 +7,9 @@ use super::svg::Picture;
 use super::write::write_history;
 use super::{HistoryFile, untimed, workload};
 use crate::console::ProgressBar;
-use schism::check::Stopwatch;
 use schism::error::Error;
-use schism::explain::format_number;
 use schism::history::History;
-use schism::html_report::history_data;
+use schism::internal::Stopwatch;
 use schism::spec::object::Object;
 use schism_analyses::numbered::NumberedHistory;
 use schism_analyses::objects;
@@ -24,6 +22,8 @@ use schism_history::formats::history_builder::{OPERATION_BYTES, RecordedHistory}
 use schism_history::formats::{self, Source};
 use schism_history::linearizability::{self, Finding, Refutation};
 use schism_history::spec::workload::Workload;
+use schism_report::explain::format_number;
+use schism_report::html_report::history_data;
 use std::cell::Cell;
 use std::fs;
 
@@ -154,7 +154,7 @@ fn check_while_reading(file: &HistoryFile, bar: Option<&ProgressBar>) -> Option<
 fn write_to_file(file: &HistoryFile, recorded: &RecordedHistory) -> Result<(), String> {
     let Some((path, format)) = &file.write else { return Ok(()) };
     let text = write_history(&recorded.history, *format, &|key| recorded.names.name(key));
-    schism::result_file::write(path, &text)
+    schism_base::result_file::write(path, &text)
         .map_err(|error| format!("cannot write {}: {error}", path.display()))
 }
 
@@ -239,7 +239,7 @@ fn explain_refutation(
 pub(super) fn write_picture(file: &HistoryFile, mut picture: Picture, result: &mut HistoryResult) {
     let Some(path) = &file.svg else { return };
     picture.title = format!("{}: {}", file.name(), result.verdict_text());
-    let error = schism::result_file::write(path, picture.svg()).err();
+    let error = schism_base::result_file::write(path, picture.svg()).err();
     result.error = error.map(|error| format!("cannot write {}: {error}", path.display()));
 }
 

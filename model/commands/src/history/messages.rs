@@ -4,16 +4,16 @@ use super::HistoryFile;
 use super::check_file::write_picture;
 use super::report::{HistoryResult, MAX_BARS};
 use super::svg::{Picture, Row};
-use schism::check::Stopwatch;
 use schism::error::Error;
-use schism::explain::format_count;
 use schism::history::Outcome;
+use schism::internal::Stopwatch;
 use schism::spec::object::ObjectKind;
 use schism_analyses::summary::{Coverage, ReadSummary};
 use schism_history::anomaly::{Anomaly, Finding, Names};
 use schism_history::formats::{self, Outline, RecordedWorkload, Source};
 use schism_history::spec::workload::{Op, Ret, Workload};
 use schism_history::{eventual, kafka};
+use schism_report::explain::format_count;
 
 /// A workload that has a checker of its own, and is no [`Workload`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -3,9 +3,7 @@
 
 use super::check_file::FIRST_BUDGET;
 use super::svg::{Picture, Row};
-use schism::explain::{format_count, format_number, wrapped};
 use schism::history::{History, Moment, Operation, Outcome};
-use schism::html_report::{Article, OperationBar, conflict_data};
 use schism::spec::Spec;
 use schism::spec::object::{Object, Op, Ret, TransactionPart, Value};
 use schism_analyses::objects::witness;
@@ -16,6 +14,8 @@ use schism_history::evidence::Evidence;
 use schism_history::formats::history_builder::{RecordedHistory, key_with_initial_value};
 use schism_history::linearizability::{self, Refutation};
 use schism_history::stream::Halt;
+use schism_report::explain::{format_count, format_number, wrapped};
+use schism_report::html_report::{Article, OperationBar, conflict_data};
 use serde::Serialize;
 
 /// Width of sentences.

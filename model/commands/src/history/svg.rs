@@ -2,8 +2,8 @@
 //! sentence on top, then a bar for each operation from call to answer. Steps on the time axis have
 //! equal length, since only the order matters. The wrong answer is red and comes last.
 
-use schism::explain::wrapped;
-use schism::quote;
+use schism_core::quote;
+use schism_report::explain::wrapped;
 use std::fmt::Write;
 
 /// A picture.

@@ -5,10 +5,9 @@ use super::check_file::{DEFAULT_BUDGET, FIRST_BUDGET, check_object, write_pictur
 use super::report::{CycleEdge, HistoryResult, MAX_BARS, bars, moments};
 use super::svg::{Picture, Row};
 use crate::console::ProgressBar;
-use schism::check::Stopwatch;
 use schism::error::Error;
-use schism::explain::format_number;
 use schism::history::Outcome;
+use schism::internal::Stopwatch;
 use schism::spec::object::{ObjectKind, Value};
 use schism_analyses::summary::ReadSummary;
 use schism_history::anomaly::{Anomaly, Finding, Names};
@@ -16,6 +15,7 @@ use schism_history::formats::{RecordedWorkload, Source, read_workload};
 use schism_history::invariants;
 use schism_history::isolation::{self, Isolation, Level, Order, Step};
 use schism_history::spec::workload::{Access, Op, Ret, Workload};
+use schism_report::explain::format_number;
 use serde_json::json;
 use std::io::Seek;
 

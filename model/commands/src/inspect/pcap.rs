@@ -10,8 +10,8 @@ use pcap_file::pcapng::blocks::enhanced_packet::{EnhancedPacketBlock, EnhancedPa
 use pcap_file::pcapng::blocks::interface_description::InterfaceDescriptionBlock;
 use pcap_file::pcapng::blocks::opt_common::CommonOption;
 use schism::NodeId;
-use schism::simulator::{Capture, CapturedPacket, IpPacket, PacketFate, TcpFields};
 use schism::time::Time;
+use schism_simulator::{Capture, CapturedPacket, IpPacket, PacketFate, TcpFields};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -68,7 +68,7 @@ pub(super) fn write(
             writer.write_pcapng_block(block).map_err(io::Error::other)?;
         }
     }
-    schism::result_file::write(path, writer.into_inner()).and(Ok(count))
+    schism_base::result_file::write(path, writer.into_inner()).and(Ok(count))
 }
 
 /// For each source and destination, the sequence number after the data so far, and whether a `FIN` has followed.

@@ -4,7 +4,7 @@ use super::{Figures, Matrix, MatrixRow, PromiseVerdict};
 use crate::args;
 use crate::console::{CliError, Console, Exit};
 use crate::json::{VERSION, parse_stored};
-use schism::explain::{join_lines, labelled};
+use schism_report::explain::{join_lines, labelled};
 use serde::Serialize;
 use std::path::Path;
 

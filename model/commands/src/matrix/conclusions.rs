@@ -4,10 +4,10 @@
 use super::{MatrixRow, PromiseVerdict};
 use crate::assessment::{Assessment, ErrorBudget, advise, advise_on_loss};
 use schism::check::CheckVerdict;
-use schism::experiment::IntervalFigures;
-use schism::explain::labelled;
-use schism::measurements::Measurements;
-use schism::metric::MetricLimit;
+use schism_core::metric::MetricLimit;
+use schism_properties::experiment::IntervalFigures;
+use schism_properties::measurements::Measurements;
+use schism_report::explain::labelled;
 use serde::Serialize;
 
 /// The conclusions from one row.

@@ -8,11 +8,11 @@ use crate::options::limit_arguments;
 use crate::program::Program;
 use crate::run_store::Presentation;
 use crate::target::{CaseRunner, Entry, RunSource, Target};
-use schism::campaign::StopFlag;
 use schism::error::Error;
-use schism::explain::SuggestedCommand;
-use schism::fault::{FaultKind, Nemesis};
-use schism::quote;
+use schism_core::campaign::StopFlag;
+use schism_core::fault::{FaultKind, Nemesis};
+use schism_core::quote;
+use schism_report::explain::SuggestedCommand;
 
 /// The groups of rows, in the order in which they are listed.
 pub(super) const GROUPS: [&str; 10] = [
@@ -185,7 +185,7 @@ pub(super) fn check_selection(cli: &Cli, args: &args::Matrix) -> Result<(), CliE
     let known: Vec<&str> = groups.chain(kinds).chain(scenarios).collect();
     let unknown = args.only.iter().find(|word| !known.contains(&word.as_str()));
     let Some(word) = unknown else { return Ok(()) };
-    let near = schism::schedule::nearest_word(word, &known);
+    let near = schism_core::schedule::nearest_word(word, &known);
     let near = near.map(|near| format!(": did you mean `{near}`?")).unwrap_or_default();
     Err(CliError::new(format!(
         "--only knows no `{}`{near}\nthe groups are {}; kinds of fault and scenarios work too",

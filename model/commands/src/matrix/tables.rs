@@ -6,8 +6,8 @@ use super::{
     ExperimentPhases, Figures, Matrix, MatrixRow, MatrixTarget, PromiseResult, PromiseVerdict,
     Score, Sweep,
 };
-use schism::explain::{format_count, format_duration, format_number, join_lines, labelled};
-use schism::quote;
+use schism_core::quote;
+use schism_report::explain::{format_count, format_duration, format_number, join_lines, labelled};
 use std::time::Duration;
 
 /// Shown instead of a value that does not exist.

@@ -2,7 +2,7 @@
 
 use crate::is_target_file;
 use crate::scenario::is_schedule_file;
-use schism::run_folder::{ARTICLE_FILE, RUN_FILE};
+use schism::internal::run_folder::{ARTICLE_FILE, RUN_FILE};
 use schism_history::formats::{self, HistoryReader, Options, Outline, Source};
 use std::fs::File;
 use std::io::Read;

@@ -2,11 +2,11 @@
 
 use crate::console::Exit;
 use crate::target::ReplayOutput;
-use schism::any_node::AnySpec;
 use schism::check::ReplayResult;
-use schism::explain::{format_count, labelled};
 use schism::history::{History, Operation, Outcome};
 use schism::spec::Spec;
+use schism_report::explain::{format_count, labelled};
+use schism_search::any_node::AnySpec;
 use serde::Serialize;
 use std::collections::BTreeMap;
 

@@ -2,8 +2,8 @@
 
 use super::stored_run::{StoredRun, describe_skipped};
 use crate::console::{CliError, Console};
-use schism::run_folder::{CORPUS_FOLDER, read_corpus_files};
-use schism::run_folder::{merge_corpora, target_folder, write_corpus};
+use schism::internal::run_folder::{CORPUS_FOLDER, read_corpus_files};
+use schism::internal::run_folder::{merge_corpora, target_folder, write_corpus};
 use std::collections::BTreeMap;
 use std::path::Path;
 

@@ -1,11 +1,11 @@
 //! The names and identities of failures as run directories and reports store them, and their comparison with those of
 //! an earlier report.
 
-use schism::fault::FaultKind;
-use schism::identity::{FaultKinds, Identity};
-use schism::saved_failure::current_clause;
-use schism::trace::FaultHit;
 use schism::verdict::Failure;
+use schism_core::fault::FaultKind;
+use schism_recording::trace::FaultHit;
+use schism_search::identity::{FaultKinds, Identity};
+use schism_search::saved_failure::current_clause;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,10 +4,10 @@ use super::failure_name::FailureName;
 use super::join::{FailureGroup, GoneFailure, JoinedRuns, TargetResult, Totals};
 use crate::console::verdict_label;
 use crate::junit::TestCase;
-use schism::behaviour::Topic;
 use schism::check::CheckVerdict;
-use schism::explain::{format_count, format_number, labelled};
-use schism::html_report::Article;
+use schism_recording::behaviour::Topic;
+use schism_report::explain::{format_count, format_number, labelled};
+use schism_report::html_report::Article;
 
 /// Sentences, each with its label.
 type Facts = Vec<(&'static str, String)>;
@@ -123,12 +123,14 @@ fn target_facts(result: &TargetResult) -> Facts {
     if result.verdict == CheckVerdict::Pass {
         facts.extend(result.account.describe_small_cases().map(|text| ("covered", text)));
         facts.extend(
-            schism::explain::fact_notes(&result.account).iter().map(schism::explain::Note::to_fact),
+            schism_report::explain::fact_notes(&result.account)
+                .iter()
+                .map(schism_report::explain::Note::to_fact),
         );
         facts.extend(
-            schism::explain::gap_notes(&result.account, |topic| topic != Topic::Clause)
+            schism_report::explain::gap_notes(&result.account, |topic| topic != Topic::Clause)
                 .iter()
-                .map(schism::explain::Note::to_fact),
+                .map(schism_report::explain::Note::to_fact),
         );
     }
     facts.extend(result.unknown.iter().map(|text| ("unknown", text.clone())));

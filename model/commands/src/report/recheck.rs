@@ -9,9 +9,9 @@ use crate::run_store::Presentation;
 use crate::schedule_input::ScheduleInput;
 use crate::target::Exports;
 use crate::time::Task;
-use schism::campaign::{ReplayRuns, StopFlag};
 use schism::check::{CheckReport, ReplayResult};
-use schism::saved_failure::SavedFailure;
+use schism_core::campaign::{ReplayRuns, StopFlag};
+use schism_search::saved_failure::SavedFailure;
 use serde::Serialize;
 use std::path::Path;
 

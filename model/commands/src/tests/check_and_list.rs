@@ -1,7 +1,7 @@
 //! Tests of the demonstration, `list` and `check`.
 
 use super::{Folder, Ran, Streams, cli, command, run};
-use schism::fault::FaultKind;
+use schism_core::fault::FaultKind;
 use serde_json::Value;
 use std::io::{Error, ErrorKind, Write};
 

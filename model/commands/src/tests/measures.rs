@@ -2,7 +2,7 @@
 
 use super::replay::LOST;
 use super::{Folder, run, run_with};
-use schism::metric::Metric;
+use schism_core::metric::Metric;
 use serde_json::Value;
 use std::collections::BTreeSet;
 

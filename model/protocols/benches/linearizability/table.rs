@@ -7,12 +7,12 @@ use crate::histories::{
     of_set, put_get, stale_read_after_open_writes, stale_store, store, swaps,
 };
 use cpu_time::ThreadTime;
-use schism::explain::format_number;
 use schism_history::history::{History, Outcome};
 use schism_history::linearizability::{Finding, check};
 use schism_history::seed::Seed;
 use schism_history::spec::object::Object;
 use schism_history::spec::{Spec, kv, map};
+use schism_report::explain::format_number;
 use std::fs;
 
 /// Which rows are printed, and in which format.

@@ -10,12 +10,12 @@
 use std::collections::BTreeMap;
 
 use super::{Action, Body, Bounds, Bug, Controller, Entry, Isr, Message, State, StepExecution};
-use crate::fact::{Fact, FactRecord, NodeSet};
-use crate::id::{NodeId, RequestId};
-use crate::judge::refines::{Divergence, Model, RefinementResult, describe_accepted};
 use crate::raft::NODES_MAX;
-use crate::reference::CheckerState;
-use crate::reference::list::InlineList;
+use schism_history::id::{NodeId, RequestId};
+use schism_properties::judge::refines::{Divergence, Model, RefinementResult, describe_accepted};
+use schism_reference::CheckerState;
+use schism_reference::fact::{Fact, FactRecord, NodeSet};
+use schism_reference::inline_list::InlineList;
 
 /// The model of in-sync replication, for comparisons with real nodes.
 #[derive(Clone, Copy, Default, Debug)]
@@ -85,7 +85,7 @@ impl Model for InSync {
         if config.voters.len() as usize > NODES_MAX {
             return RefinementResult::Unknown(format!("more than {NODES_MAX} replicas"));
         }
-        if !schism::fact::are_exact(facts) {
+        if !schism_reference::fact::are_exact(facts) {
             return RefinementResult::Unknown(crate::NEEDS_EXACT_FACTS.to_owned());
         }
         let mut run = RefinementRun::new(config.voters.len() as u8);
@@ -325,7 +325,7 @@ impl RefinementRun {
         let replica = &self.state.replicas[usize::from(node)];
         check(replica.is_leader && replica.log.len() as u64 == offset, ONE_LEADER)?;
         self.step(Action::Request(node));
-        let client = crate::id::ClientId(client as u32);
+        let client = schism_history::id::ClientId(client as u32);
         self.offsets.insert(RequestId { client, number: number as u32 }, offset as u8);
         Ok(())
     }
@@ -483,9 +483,10 @@ fn describe(fact: &Fact) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fact::{self, Config};
-    use crate::id::ClientId;
-    use crate::time::Time;
+    use schism_history::id::ClientId;
+    use schism_history::time::Time;
+    use schism_reference::fact;
+    use schism_reference::fact::Config;
 
     const REQUEST: RequestId = RequestId { client: ClientId(4), number: 0 };
 

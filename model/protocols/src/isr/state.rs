@@ -4,11 +4,11 @@
 use std::fmt;
 
 use crate::raft;
-use crate::reference::Clause;
-use crate::reference::list::InlineList;
-use crate::reference::packed::{BitPack, BitReader, BitWriter};
-use crate::reference::recall::CheckerState;
-use crate::reference::symmetry::{NodePermutation, RenameNodes, renamed_number, renamed_set};
+use schism_reference::Clause;
+use schism_reference::bit_packing::{BitPack, BitReader, BitWriter};
+use schism_reference::inline_list::InlineList;
+use schism_reference::log_checker::checker_state::CheckerState;
+use schism_reference::symmetry::{NodePermutation, RenameNodes, renamed_number, renamed_set};
 
 /// A state of the replicas, the controller and the network. `LOG` is the maximum length of a log.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

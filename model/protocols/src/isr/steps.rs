@@ -4,10 +4,11 @@
 use std::fmt;
 
 use super::{Body, Bug, Entry, Isr, Message, Replica, State};
-use crate::fact::{self, Fact};
 use crate::path_drawing::DrawnAction;
 use crate::protocol_model::{add_message, distinct_messages, remove_message};
-use crate::reference::recall::request;
+use schism_reference::fact;
+use schism_reference::fact::Fact;
+use schism_reference::log_checker::checker_state::request;
 
 /// A step of the model. Replicas are numbered from 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -10,10 +10,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::fact::{Config, Entry, Fact, FactRecord, NodeSet, ProtocolMessage};
-use crate::id::NodeId;
 use crate::raft::Role;
 use crate::raft::guards::{self, Guard, GuardResult};
+use schism_history::id::NodeId;
+use schism_reference::fact::{Config, Entry, Fact, FactRecord, NodeSet, ProtocolMessage};
 
 mod possible_state;
 mod refusal;

@@ -10,14 +10,14 @@ use std::hash::{Hash, Hasher};
 
 use stateright::Model;
 
-use crate::check::CoverageModel;
-use crate::explain::{format_number, join_lines};
-use crate::fact::{Fact, FactRecord, ProtocolMessage};
-use crate::id::NodeId;
 use crate::raft::conformance::{Conformance, NODES_MAX};
 use crate::raft::{Action, Body, Bounds, Message, Raft, Role, State};
-use crate::reference::symmetry::RenameNodes;
-use crate::seed::StableHasher;
+use schism::internal::CoverageModel;
+use schism_history::id::NodeId;
+use schism_history::seed::StableHasher;
+use schism_reference::fact::{Fact, FactRecord, ProtocolMessage};
+use schism_reference::symmetry::RenameNodes;
+use schism_report::explain::{format_number, join_lines};
 
 mod covering_paths;
 #[cfg(test)]

@@ -3,11 +3,11 @@
 //!
 //! All numbers are 64 bits wide, since real runs have no bounds.
 
-use crate::reference::log_checker::departures::{is_up_to_date, may_count_replicas};
+use schism_reference::log_checker::departures::{is_up_to_date, may_count_replicas};
 use std::fmt;
 
 use super::Role;
-use crate::fact::{Config, NodeSet};
+use schism_reference::fact::{Config, NodeSet};
 
 /// The rule that forbids a step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -1,13 +1,13 @@
 //! Compares real runs with the Raft protocol, for `check(...).refines(Raft)`. [`Conformance`]
 //! decides what the protocol allows; this module turns its refusals into text.
 
-use crate::fact::{Entry, Fact, FactRecord};
-use crate::judge::refines::{Divergence, Model, RefinementResult, describe_accepted};
 use crate::raft::Role;
 use crate::raft::conformance::{
     Conformance, ConformanceFailure, ConformanceRefusal, NODES_MAX, POSSIBLE_STATES_MAX,
     PossibleState,
 };
+use schism_properties::judge::refines::{Divergence, Model, RefinementResult, describe_accepted};
+use schism_reference::fact::{Entry, Fact, FactRecord};
 
 /// The Raft protocol, without limits on the number of terms, votes, log entries or messages.
 #[derive(Clone, Copy, Default, Debug)]
@@ -28,7 +28,7 @@ impl Model for Raft {
             let text = "no node reports its messages, so nothing is compared with raft";
             return RefinementResult::Unknown(text.to_owned());
         }
-        if !schism::fact::are_exact(facts) {
+        if !schism_reference::fact::are_exact(facts) {
             return RefinementResult::Unknown(crate::NEEDS_EXACT_FACTS.to_owned());
         }
         let mut conformance = Conformance::new(nodes);
@@ -134,8 +134,9 @@ fn table(refused: &ConformanceRefusal) -> Vec<String> {
 /// including the refused fact.
 fn fields(refused: &ConformanceRefusal) -> Vec<(&'static str, String, String)> {
     let ConformanceRefusal { model, reported, record, .. } = refused;
-    let vote =
-        |vote: Option<crate::id::NodeId>| vote.map_or("nobody".to_owned(), |n| n.to_string());
+    let vote = |vote: Option<schism_history::id::NodeId>| {
+        vote.map_or("nobody".to_owned(), |n| n.to_string())
+    };
     let log = |log: &[Entry]| match log.last() {
         Some(last) => format!("to {}, t{}", log.len(), last.term),
         None => "empty".to_owned(),
@@ -150,7 +151,10 @@ fn fields(refused: &ConformanceRefusal) -> Vec<(&'static str, String, String)> {
     match record.fact {
         Fact::Sent { term: of, message, .. } => {
             term = of;
-            if let crate::fact::ProtocolMessage::VoteRequest { last, last_term, .. } = message {
+            if let schism_reference::fact::ProtocolMessage::VoteRequest {
+                last, last_term, ..
+            } = message
+            {
                 theirs = format!("to {last}, t{last_term}");
             }
         }

@@ -15,11 +15,12 @@
 use std::fmt;
 
 use super::guards;
-use crate::fact::{self, NodeSet};
-use crate::reference::Clause;
-use crate::reference::list::InlineList;
-use crate::reference::recall::CheckerState;
-use crate::reference::symmetry::{NodePermutation, RenameNodes, renamed_number, renamed_set};
+use schism_reference::Clause;
+use schism_reference::fact;
+use schism_reference::fact::NodeSet;
+use schism_reference::inline_list::InlineList;
+use schism_reference::log_checker::checker_state::CheckerState;
+use schism_reference::symmetry::{NodePermutation, RenameNodes, renamed_number, renamed_set};
 
 /// Maximum number of nodes.
 pub const NODES_MAX: usize = 5;

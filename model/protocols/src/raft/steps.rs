@@ -12,11 +12,13 @@ use super::{
     Body, Bug, ConfigActivation, Content, Entry, LOG_MAX, Message, Raft, Role, Server,
     SnapshotMeta, State, Voters,
 };
-use crate::fact::{self, Fact, NodeSet};
-use crate::id::NodeId;
 use crate::path_drawing::DrawnAction;
 use crate::protocol_model::{add_message, distinct_messages, remove_message};
-use crate::reference::recall::{content, request as client};
+use schism_history::id::NodeId;
+use schism_reference::fact;
+use schism_reference::fact::{Fact, NodeSet};
+use schism_reference::log_checker::checker_state::request as client;
+use schism_reference::log_checker::entry_content as content;
 
 /// A step of the model. Nodes are numbered from 0.
 ///

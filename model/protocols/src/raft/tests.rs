@@ -4,13 +4,13 @@
 use stateright::Model;
 
 use super::{Action, Bounds, Bug, Raft, Rules, State};
-use crate::fact::{Fact, FactRecord};
-use crate::id::NodeId;
-use crate::reference::log_checker::departures::{Departure, find_departures};
-use crate::reference::packed::BitPack;
-use crate::reference::{Clause, FastLogChecker};
-use crate::seed::Seed;
-use crate::time::Time;
+use schism_history::id::NodeId;
+use schism_history::seed::Seed;
+use schism_history::time::Time;
+use schism_reference::bit_packing::BitPack;
+use schism_reference::fact::{Fact, FactRecord};
+use schism_reference::log_checker::departures::{Departure, find_departures};
+use schism_reference::{Clause, FastLogChecker};
 
 /// Takes the steps of a story, in which each line is the text of an action. Returns the last state
 /// and the clause that it broke.

@@ -3,9 +3,9 @@
 use stateright::{Model, Property};
 
 use super::{RefinementCheck, RefinementFailure, RefinementModel, STATES_MAX};
-use crate::fact::{Fact, FactRecord};
-use crate::id::NodeId;
-use crate::time::Time;
+use schism_history::id::NodeId;
+use schism_history::time::Time;
+use schism_reference::fact::{Fact, FactRecord};
 
 /// Counts up by one, or skips up to `losses` numbers in a step that is not reported.
 struct Counter {

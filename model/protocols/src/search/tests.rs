@@ -8,13 +8,13 @@ use stateright::{Checker, Model, Property};
 
 use super::breadth_first::{Search, SearchModel};
 use super::{Canonicalize, ExplorationEnd, ExploreBuilder, Packing, PropertyResult, explore};
-use crate::campaign::StopFlag;
 use crate::isr::Isr;
 use crate::protocol_model::{Bound, ProtocolModel};
 use crate::raft::Raft;
-use crate::reference::symmetry::RenameNodes;
-use crate::seed::Seed;
 use crate::swim::Swim;
+use schism_core::campaign::StopFlag;
+use schism_history::seed::Seed;
+use schism_reference::symmetry::RenameNodes;
 
 mod liveness;
 mod protocol_models;

@@ -38,7 +38,7 @@ pub enum Departure {
 }
 
 /// A [`Departure`] without its details.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum DepartureKind {
     StaleVote,
     OldTermCommit,

@@ -5,8 +5,8 @@ mod small_raft;
 
 use super::super::clause::{Clause, Contradiction, Refusal};
 use super::FastLogChecker;
-use Fact::{Acked, Appended, Applied, Booted, Committed, Configured, Elected, Snapshot, Term};
 use crate::fact::{Config, Entry, Fact, FactRecord, NodeSet};
+use Fact::{Acked, Appended, Applied, Booted, Committed, Configured, Elected, Snapshot, Term};
 use schism_history::id::{ClientId, NodeId, RequestId};
 use schism_history::time::Time;
 

@@ -1,9 +1,10 @@
 //! Hides the node type of a check. Its runner and its properties keep their types behind
 //! [`Erased`], which converts schedules on the way in and traces on the way out.
 
-use super::{Capabilities, Check, HuntResult, Runner, Settings};
+use super::{Capabilities, Check, Runner, Settings};
 use crate::engine::subject::simulation::{RunMode, Simulation, SimulatorRunner};
 use crate::engine::subject::{Judge, ScheduleSource, Subject};
+use crate::internal::HuntResult;
 use schism_core::fault::Nemesis;
 use schism_core::node::{Node, Op};
 use schism_core::run_options::RunOptions;

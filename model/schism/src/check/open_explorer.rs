@@ -137,8 +137,9 @@ fn schedule_to_explore(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::{Settings, Subject, check};
+    use crate::check::check;
     use crate::engine::subject::hunt_result::HuntResult;
+    use crate::internal::{Settings, Subject};
     use crate::{Event, Io, Node};
     use schism_history::seed::Seed;
     use schism_history::spec::kv::{Op as KvOp, PutGet};
@@ -174,7 +175,7 @@ mod tests {
     /// Runs [`ONLY`].
     struct OneSchedule;
 
-    impl crate::check::internal::ScheduleSource<Fragile> for OneSchedule {
+    impl crate::internal::ScheduleSource<Fragile> for OneSchedule {
         fn hunt(
             &self,
             subject: &Subject<Fragile>,

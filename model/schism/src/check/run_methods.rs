@@ -4,10 +4,7 @@
 use super::cargo_test::{run_test, test_name};
 #[cfg(feature = "explorer")]
 use super::open_explorer::{explore, open_explorer};
-use super::{
-    Check, CheckReport, Confirmation, ConstantFault, Evaluation, FalseAlarms, KeptExpectations,
-    ReplayResult, RunVerdict, SavedShrinkResult, ScenarioResult, ScheduleOf, Thoroughness, Trial,
-};
+use super::{Check, CheckReport, ReplayResult, RunVerdict, ScenarioResult, ScheduleOf};
 use crate::engine::execute::Engine;
 use crate::engine::explain::{report_failure, to_saved_failure};
 use crate::engine::hunt::calibration::{find_false_alarms, hunt_once};
@@ -23,6 +20,10 @@ use crate::engine::shrink::shrink_failure;
 use crate::engine::trials::cases::generate_schedule;
 #[cfg(feature = "explorer")]
 use crate::explorer::{Explorer, ExplorerOpening};
+use crate::internal::{
+    Confirmation, ConstantFault, Evaluation, FalseAlarms, KeptExpectations, SavedShrinkResult,
+    Thoroughness, Trial,
+};
 use schism_core::node::{Node, Op};
 use schism_core::schedule::Schedule;
 use schism_history::error::Error;

@@ -1,6 +1,7 @@
 //! Verdicts on systems outside of the simulator, with a runner that follows a script.
 
-use super::{Check, CheckReport, CheckVerdict, External, Runner, check_on};
+use super::{Check, CheckReport, CheckVerdict, Runner, check_on};
+use crate::internal::External;
 use crate::{Error, Nemesis, NodeId, RequestId, Schedule, Time, Trace};
 use schism_core::schedule::Action;
 use schism_history::history::{Moment, Outcome};

@@ -1,7 +1,7 @@
 //! The methods of [`Subject`] that search and shrink, for programs that run cases of their own. Each
 //! erases the type of the nodes and calls the [`Engine`].
 
-use super::{CoverageModel, HuntResult, ReplayResult, Settings, Stopwatch, Subject};
+use super::{ReplayResult, Settings, Subject};
 use crate::engine::execute::Engine;
 use crate::engine::execute::repeats::find_violation;
 use crate::engine::hunt::sabotage::test_sabotage;
@@ -11,6 +11,7 @@ use crate::engine::hunt::{
 use crate::engine::saved::replay::judge_saved;
 use crate::engine::shrink::{shrink_failure, shrink_hunt_failure};
 use crate::engine::trials::cases::generate_schedule;
+use crate::internal::{CoverageModel, HuntResult, Stopwatch};
 use schism_core::node::{Node, Op};
 use schism_core::sabotage::SabotageResult;
 use schism_core::schedule::Schedule;

@@ -2,7 +2,7 @@
 
 use super::{Mode, Outcome, Row, Way};
 use schism::check::CheckVerdict;
-use schism::kernel_version::KernelVersion;
+use schism_base::kernel_version::KernelVersion;
 use schism_conformance::replica::{NODES, Switch};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

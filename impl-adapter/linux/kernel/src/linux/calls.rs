@@ -25,8 +25,8 @@ use super::processes::{CloneFlags, Id};
 use super::scheduling::priority_bound;
 use super::{CallResult, Interruption, Kernel, assertions, emit, fail};
 use crate::Output;
-use schism_base::kernel_version::KernelBehaviour;
 use libc::*;
+use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Pointer, guest};
 
 /// Expands to a `match` that passes each call to its handler, or else to the next table. A row

@@ -6,11 +6,11 @@
 use super::Kernel;
 use super::arguments::Call;
 use super::descriptors::{Descriptor, OpenFlags};
-use schism_base::kernel_version::KernelBehaviour;
 use Rule::{
     AtLeast, AtMost, Exclusive, Flags, MaskSize, NoNull, Offset, Opened, SetSize, TransferFlags,
 };
 use libc::*;
+use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::Errno;
 
 /// A condition for the argument with an index. A call that breaks it fails with `EINVAL`, unless noted.

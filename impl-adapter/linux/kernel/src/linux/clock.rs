@@ -3,9 +3,9 @@
 use super::arguments::flags;
 use super::threads::Wait;
 use super::{CallResult, Interruption, Kernel, MICROSECOND, NEVER, SECOND, fail, unsupported};
-use schism_base::kernel_version::KernelBehaviour;
 use crate::{Clocks, Nanoseconds};
 use libc::EINVAL;
+use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Errno, Pointer, plain_struct};
 
 /// The monotonic clock at the start of a run.

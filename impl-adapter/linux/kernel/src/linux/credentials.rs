@@ -4,8 +4,8 @@
 
 use super::{CallResult, Kernel, fail};
 use crate::User;
-use schism_base::kernel_version::KernelBehaviour;
 use libc::{EINVAL, EPERM};
+use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Errno, Pointer};
 use std::rc::Rc;
 

@@ -5,8 +5,8 @@ use super::credentials::Credentials;
 use super::descriptors::{Body, OpenFlags};
 use super::processes::{Id, Process};
 use super::{Kernel, Random, emit};
-use schism_base::kernel_version::KernelBehaviour;
 use crate::{Ending, Job, JobExit, JobId, JobKind, Output, Stream};
+use schism_base::kernel_version::KernelBehaviour;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 

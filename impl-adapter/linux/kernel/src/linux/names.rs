@@ -2,9 +2,9 @@
 
 use super::{CallResult, Kernel, fail};
 use crate::ports::port_owner;
-use schism_base::kernel_version::KernelBehaviour;
 use crate::{GATEWAY, address_of, node_at};
 use libc::{AF_INET, AF_INET6, AF_UNSPEC};
+use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Errno, Pointer, from_bytes};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

@@ -14,10 +14,10 @@ use super::threads::Wait;
 use super::{CallResult, Kernel, NEVER, Random, emit, fail};
 use crate::packet::{Header, SegmentKind, Tag};
 use crate::ports;
-use schism_base::kernel_version::KernelBehaviour;
 use crate::{Boot, Nanoseconds, Output, Packet, address_of, node_at};
 use interfaces::is_group;
 use name_server::SlowQuery;
+use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::Errno;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -170,10 +170,7 @@ impl Kernel {
     }
 
     pub(super) fn remove_socket(&mut self, id: ObjectId) {
-        schism_base::invariant!(
-            !self.descriptors[id].is_referenced(),
-            "an open socket is removed"
-        );
+        schism_base::invariant!(!self.descriptors[id].is_referenced(), "an open socket is removed");
         self.descriptors[id].body = Body::Closed;
         self.network.sockets.retain(|other| *other != id);
     }

@@ -7,8 +7,8 @@ use super::system::PROCESSORS;
 use super::threads::Thread;
 use super::{CallResult, Kernel, MICROSECOND, MILLISECOND, fail};
 use crate::Nanoseconds;
-use schism_base::kernel_version::KernelBehaviour;
 use libc::{EINVAL, EPERM, ESRCH, SCHED_RESET_ON_FORK};
+use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Errno, Plain, Pointer, plain_struct};
 
 const ALL_PROCESSORS: u64 = (1 << PROCESSORS) - 1;

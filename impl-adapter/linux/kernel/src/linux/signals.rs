@@ -10,8 +10,8 @@ use super::processes::{Change, Id};
 use super::signal_frames::SignalStack;
 use super::threads::{Thread, Wait};
 use super::{CallResult, Kernel, NEVER, fail};
-use schism_base::kernel_version::KernelBehaviour;
 use libc::{EINVAL, ESRCH, SIGCHLD, SIGCONT, SIGKILL, SIGSTOP};
+use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Errno, Plain, Pointer, plain_struct};
 
 /// Bit 0 stands for signal 1.

@@ -9,9 +9,9 @@ use super::descriptors::{Body, Descriptor};
 use super::processes::Id;
 use super::threads::Thread;
 use super::{Kernel, OUTPUTS, calls, emit};
-use schism_base::kernel_version::KernelBehaviour;
 use crate::{Nanoseconds, Output, Stack, Stall, StallPoints, Stalls, kind_of_line, point_digest};
 use libc::*;
+use schism_base::kernel_version::KernelBehaviour;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 

@@ -8,8 +8,8 @@ use super::memory::MEMORY_SIZE;
 use super::processes::Id;
 use super::{CallResult, Kernel, SECOND, fail, unsupported};
 use crate::Nanoseconds;
-use schism_base::kernel_version::KernelBehaviour;
 use libc::{EINVAL, EPERM, RLIM_INFINITY};
+use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Errno, PAGE, Plain, Pointer, plain_struct};
 
 pub(super) const PROCESSORS: u64 = 2;

@@ -14,8 +14,8 @@ use super::scheduling::Scheduling;
 use super::signals::ThreadSignals;
 use super::timed_loops::TimedLoop;
 use super::{CallResult, Interruption, Kernel, MICROSECOND, NEVER, calls, emit, fail};
-use schism_base::kernel_version::KernelBehaviour;
 use crate::{Nanoseconds, Output};
+use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Context, Pointer, Trap};
 
 /// The CPU time that a thread is charged for each call.

@@ -7,8 +7,8 @@ use super::processes::Id;
 use super::signals::SignalInfo;
 use super::{CallResult, Kernel, NEVER, SECOND, fail};
 use crate::Nanoseconds;
-use schism_base::kernel_version::KernelBehaviour;
 use libc::EINVAL;
+use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Errno, Plain, Pointer, plain_struct};
 use std::collections::BTreeMap;
 

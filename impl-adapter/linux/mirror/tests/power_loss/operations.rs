@@ -1,13 +1,13 @@
 //! Crash points, injection points and reports see the operations on real files as data.
 
 use super::{LATEST, after_steps, create, write};
-use schism::fault::FileOperation;
-use schism::simulator::{Nodes, Recording, RunMode};
 use schism::spec::kv::PutGet;
-use schism::trace::EventKind;
 use schism::{Event, Io, Node, Trace};
+use schism_core::fault::FileOperation;
 use schism_files_core::{Operation, ROOT};
 use schism_files_mirror::Mirror;
+use schism_recording::trace::EventKind;
+use schism_simulator::{Nodes, Recording, RunMode};
 
 const SYNC_FILE: Operation = Operation::SyncFile { file: 1 };
 const SYNC_DIRECTORY: Operation = Operation::SyncDirectory { directory: ROOT };

@@ -6,16 +6,16 @@ use crate::maelstrom::exchange::{Reply, Route};
 use crate::maelstrom::options::PRIMARY;
 use crate::maelstrom::protocol::ProtocolError;
 use crate::output::{keep_line, mark_start, with_abort_message};
-use schism::any_node::AnySpec;
 use schism::history::Outcome;
-use schism::node::RemotePanic;
-use schism::trace::Panic;
-use schism::warning::{Survey, SurveyScope};
 use schism::{Event, Io, Node, NodeId, Role, Seed};
+use schism_core::node::RemotePanic;
+use schism_core::warning::{Survey, SurveyScope};
 use schism_linux_kernel::{
     Boot, Command, Ending, FOLDER, Input, Limits, Machine, Output, Step, Stream,
 };
 use schism_linux_node::{self as linux, Defect, Launch, NodeMachine, Program};
+use schism_recording::trace::Panic;
+use schism_search::any_node::AnySpec;
 use serde_json::Value;
 use std::fmt;
 use std::rc::Rc;
@@ -182,7 +182,7 @@ impl Node for SimulatedNode {
         self.machine.messages_at_exit(io)
     }
 
-    fn ip_packets(message: &Message) -> Vec<schism::simulator::IpPacket> {
+    fn ip_packets(message: &Message) -> Vec<schism_simulator::IpPacket> {
         let Message::Kernel(message) = message else { return Vec::new() };
         linux::ip_packets(message)
     }

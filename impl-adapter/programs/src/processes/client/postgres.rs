@@ -9,8 +9,8 @@ use super::{
 };
 use crate::processes::system::PostgresOptions;
 use crate::{Task, lock};
-use schism::explain::format_count;
 use schism::spec::workload::{ACCOUNTS, Access, INITIAL_BALANCE, Op, Ret};
+use schism_report::explain::format_count;
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};

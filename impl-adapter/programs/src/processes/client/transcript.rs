@@ -5,7 +5,7 @@
 
 use super::excerpt;
 use schism::NodeId;
-use schism::trace::Exchange;
+use schism_recording::trace::Exchange;
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicU64, Ordering};
 

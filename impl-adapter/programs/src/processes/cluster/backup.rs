@@ -2,12 +2,12 @@
 
 use super::{Change, ClusterEvent, Hosts, ProcessCluster};
 use crate::Task;
-use schism::any_node::{AnyNode, AnyOp, AnyRet};
 use schism::history::{Moment, Outcome};
-use schism::trace::EventKind;
 use schism::{ClientId, NodeId};
 use schism_real_time::runner::backend::{Backend, StepEffect};
 use schism_real_time::runner::quiesce::{PROBE_PAUSE, outcome_of};
+use schism_recording::trace::EventKind;
+use schism_search::any_node::{AnyNode, AnyOp, AnyRet};
 use schism_target_file::template::{Template, Values};
 use std::io::{Error, Result};
 use std::path::Path;

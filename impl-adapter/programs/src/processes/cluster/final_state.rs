@@ -2,17 +2,17 @@
 
 use super::{FIRST_OWN_KEY, Hosts, ProcessCluster};
 use crate::processes::system::{Group, Promise};
-use schism::any_node::{AnyNode, AnyOp, AnySpec};
 use schism::history::{History, Outcome};
-use schism::kernel_version::KernelBehaviour;
-use schism::simulator::ending::{HealedCluster, Rules, retry_pause};
 use schism::spec::access::{Hinted, RegisterAccess};
-use schism::trace::DataDigest;
 use schism::verdict::Violation;
 use schism::{NodeId, Trace};
+use schism_base::kernel_version::KernelBehaviour;
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::quiesce::run_for;
 use schism_real_time::runner::state::NodeState;
+use schism_recording::trace::DataDigest;
+use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
+use schism_simulator::ending::{HealedCluster, Rules, retry_pause};
 use schism_target_file::own_operations::Patterns;
 use std::io::{Error, Result};
 use std::time::Duration;

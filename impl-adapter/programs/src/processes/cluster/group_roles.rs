@@ -4,11 +4,11 @@
 use super::{Change, Hosts, ProcessCluster};
 use crate::Task;
 use crate::processes::system::GroupOrigin;
-use schism::any_node::AnyNode;
-use schism::fact::Fact;
-use schism::group::GroupReport;
 use schism::{NodeId, Role};
+use schism_core::group::GroupReport;
 use schism_real_time::runner::backend::Backend;
+use schism_reference::fact::Fact;
+use schism_search::any_node::AnyNode;
 use tokio::time::Instant;
 
 impl<H: Hosts> ProcessCluster<H>

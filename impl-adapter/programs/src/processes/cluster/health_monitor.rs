@@ -8,9 +8,9 @@ use crate::processes::command_result::describe_command;
 use crate::processes::operator_protocol::Place;
 use crate::processes::system::{HealthTiming, NodeSpec, Role};
 use schism::NodeId;
-use schism::any_node::AnyNode;
-use schism::kernel_version::KernelBehaviour;
+use schism_base::kernel_version::KernelBehaviour;
 use schism_real_time::runner::backend::Backend;
+use schism_search::any_node::AnyNode;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 

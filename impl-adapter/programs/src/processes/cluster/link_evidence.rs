@@ -4,10 +4,10 @@ use super::real::RealCluster;
 use crate::processes::links::Links;
 use crate::processes::process_tree::descendants;
 use crate::processes::socket_owner::{open_sockets, socket_table};
-use schism::any_node::AnyOp;
-use schism::fault::{Fault, FaultKind, HostFault};
-use schism::schedule::Action;
 use schism::{NodeId, Schedule};
+use schism_core::fault::{Fault, FaultKind, HostFault};
+use schism_core::schedule::Action;
+use schism_search::any_node::AnyOp;
 use std::collections::BTreeMap;
 
 /// The steps that disturb links, each with its kind of fault.

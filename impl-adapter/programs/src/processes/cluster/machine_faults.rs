@@ -2,7 +2,7 @@
 
 use super::real::RealCluster;
 use super::{NodeId, Result, Sessions};
-use schism::fault::{Fault, FaultKind, HostFault};
+use schism_core::fault::{Fault, FaultKind, HostFault};
 use schism_real_time::runner::backend::StepEffect;
 
 impl RealCluster {

@@ -10,7 +10,7 @@ use crate::processes::shell::Shell;
 use crate::processes::system::{NodeSpec, Topology};
 pub(super) use check::Check;
 use schism::NodeId;
-use schism::kernel_version::{KernelBehaviour, KernelVersion};
+use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};

@@ -6,9 +6,9 @@ use crate::printable;
 use crate::processes::shell::Shell;
 use crate::processes::system::Query;
 use schism::NodeId;
-use schism::any_node::AnyNode;
-use schism::scrape::sum_of;
 use schism_real_time::runner::backend::Backend;
+use schism_recording::scrape::sum_of;
+use schism_search::any_node::AnyNode;
 use std::io::{Error, Result};
 
 /// A [`Query`] for one node.

@@ -2,14 +2,14 @@
 //! only the facts of one node are in order.
 
 use crate::processes::system::{FactPatterns, MatchedPatterns, Topology};
-use schism::fact::{Accuracy, ReportedFact};
-use schism::fact_reader::{FactReader, Leadership, Reading, Record};
 use schism::history::History;
-use schism::kernel_version::KernelVersion;
-use schism::trace::Remarks;
 use schism::{Node, NodeId, Spec, Time};
+use schism_base::kernel_version::KernelVersion;
 use schism_linux_node::FactFile;
 use schism_real_time::runner::state::ClusterState;
+use schism_recording::fact_reader::{FactReader, Leadership, Reading, Record};
+use schism_recording::trace::Remarks;
+use schism_reference::fact::{Accuracy, ReportedFact};
 use std::fs::File;
 use std::io::{Read, Result, Seek, SeekFrom};
 use std::net::IpAddr;

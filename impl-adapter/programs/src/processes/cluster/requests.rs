@@ -4,14 +4,14 @@ use super::{Change, ClusterEvent, FIRST_OWN_KEY, Hosts, ProcessCluster};
 use crate::processes::client::{Connection, Problem, Reply, with_value_size};
 use crate::processes::system::Promise;
 use crate::processes::workload::{ClientOp, ClientRet};
-use schism::any_node::{AnyNode, AnyOp, AnyRet, AnySpec};
-use schism::behaviour::Account;
 use schism::history::Outcome;
 use schism::spec::workload::{Op, Ret};
-use schism::trace::EventKind;
 use schism::{ClientId, NodeId, Spec, Time};
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::state::Clause;
+use schism_recording::behaviour::Account;
+use schism_recording::trace::EventKind;
+use schism_search::any_node::{AnyNode, AnyOp, AnyRet, AnySpec};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const UNWRITTEN_VALUE: Clause = Clause {

@@ -7,12 +7,12 @@
 use crate::output::abnormal_ends::{AbnormalEnd, Disturbance, Situation};
 use crate::output::last_error_of;
 use crate::processes::system::Topology;
-use schism::explain::format_count;
-use schism::trace::Remarks;
 use schism::verdict;
 use schism::{NodeId, Time};
 use schism_linux_node::Defect;
 use schism_real_time::runner::state::Clause;
+use schism_recording::trace::Remarks;
+use schism_report::explain::format_count;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -6,10 +6,10 @@
 use super::{Change, Hosts, ProcessCluster};
 use crate::processes::workload::ClientOp;
 use schism::NodeId;
-use schism::any_node::AnyNode;
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::quiesce::{PROBE_PAUSE, run_for};
 use schism_real_time::runner::state::NodeState;
+use schism_search::any_node::AnyNode;
 use std::io::Result;
 use std::time::Duration;
 use tokio::time::Instant;

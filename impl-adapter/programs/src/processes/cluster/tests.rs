@@ -2,9 +2,10 @@
 
 use crate::processes::System;
 use schism::Metric;
-use schism::check::{External, RunVerdict};
+use schism::check::RunVerdict;
+use schism::internal::External;
 use schism::spec::kv::PutGet;
-use schism::trace::{End, Trace};
+use schism_recording::trace::{End, Trace};
 use std::time::Duration;
 
 const TESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/processes/cluster/tests");

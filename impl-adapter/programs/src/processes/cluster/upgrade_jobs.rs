@@ -6,11 +6,11 @@
 use super::{Change, Hosts, ProcessCluster};
 use crate::processes::system::Role;
 use schism::NodeId;
-use schism::any_node::AnyNode;
-use schism::trace::EventKind;
 use schism::verdict::UPGRADE_JOB_FAILS;
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::state::Clause;
+use schism_recording::trace::EventKind;
+use schism_search::any_node::AnyNode;
 use std::time::Duration;
 use tokio::time::Instant;
 

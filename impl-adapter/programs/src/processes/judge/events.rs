@@ -2,10 +2,10 @@
 
 use crate::processes::client::request_of;
 use crate::processes::workload::Workload;
-use schism::check::External;
 use schism::history::{Moment, Operation, Outcome};
-use schism::observation::Observation;
+use schism::internal::External;
 use schism::{NodeId, Time};
+use schism_recording::observation::Observation;
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -2,8 +2,8 @@
 //! a script, which is also the code for a run that fails.
 
 use crate::processes::process_tree::ProcessTree;
-use schism::campaign::is_cancelled;
-use schism::check::Stopwatch;
+use schism::internal::Stopwatch;
+use schism_core::campaign::is_cancelled;
 use schism_target_file::judge_files::Invocation;
 use std::io::{BufRead, BufReader, PipeReader, Read, Write};
 use std::process::{Command, ExitStatus, Stdio};

@@ -6,7 +6,7 @@
 
 use super::{LinkSetting, host, late_packets};
 use crate::{Task, platform};
-use schism::check::env_var;
+use schism::internal::env_var;
 use schism::seed::Ratio;
 use schism::{Error as SchismError, NodeId};
 use schism_target_file::search_path::is_installed;

@@ -2,9 +2,9 @@
 //! for the tracer of the node's folder, and the tracer's findings for the report.
 
 use schism::NodeId;
-use schism::fault::{DiskCall, DiskFault, FaultKind, FilePattern, KeptData};
-use schism::trace::{Remarks, UNSYNCED_LABEL};
+use schism_core::fault::{DiskCall, DiskFault, FaultKind, FilePattern, KeptData};
 use schism_files_tracer::{CallFault, Damage, FROM_SET_UP, PowerLoss, TracedFolder};
+use schism_recording::trace::{Remarks, UNSYNCED_LABEL};
 use schism_target_file::disturbances::call_error;
 use std::io::{Error, Result};
 use std::path::{Path, PathBuf};

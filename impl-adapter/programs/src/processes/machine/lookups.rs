@@ -1,7 +1,7 @@
 //! Makes the name lookups of a node fail or take long. Each active fault is a file, which the library in
 //! the program reads at each lookup; see `preload/lookups.rs`.
 
-use schism::fault::HostFault;
+use schism_core::fault::HostFault;
 use std::ffi::OsString;
 use std::fs;
 use std::io::Result;

@@ -4,7 +4,7 @@
 use super::super::process_tree::descendants;
 use crate::Task;
 use crate::platform::{self, Limit};
-use schism::fault::{HostFault, MemoryLimit};
+use schism_core::fault::{HostFault, MemoryLimit};
 use schism_target_file::disturbances::Resource;
 use std::collections::BTreeSet;
 use std::fs::{read_dir, read_to_string};

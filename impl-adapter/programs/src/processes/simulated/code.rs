@@ -4,11 +4,11 @@ use super::libraries::libraries_under_test;
 use crate::lock;
 use crate::processes::operator_protocol::encode;
 use crate::processes::system::Topology;
-use schism::check::internal::{ProgramTraits, WatchedCode, Watcher};
-use schism::fault::{
+use schism::internal::{ProgramTraits, WatchedCode, Watcher};
+use schism::seed::Seed;
+use schism_core::fault::{
     ActiveStall, PointKind, Points, Selection, StallPlan, StalledThread, ThreadTraits,
 };
-use schism::seed::Seed;
 use schism_linux_kernel::{
     Frame, Function, PreemptionRules, ProbedFile, Probes, ProgramCode, Residue, Stall, StallPoints,
     Stalls, point_digest,
@@ -463,7 +463,7 @@ impl Watcher for Code {
     }
 
     fn target_digest(&self) -> u64 {
-        let variables = ["PATH", "LD_LIBRARY_PATH"].map(schism::check::env_var);
+        let variables = ["PATH", "LD_LIBRARY_PATH"].map(schism::internal::env_var);
         let surroundings = (std::env::current_dir().ok(), variables);
         let containers = format!("{:?}", self.system.containers());
         let target = (encode(&self.system.source), containers);

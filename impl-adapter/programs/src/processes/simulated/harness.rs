@@ -29,22 +29,22 @@ use crate::processes::operator_protocol::{
     encode,
 };
 use backups::Restored;
-use schism::any_node::{AnyOp, AnySpec};
-use schism::campaign::is_cancelled;
-use schism::check::Stopwatch;
-use schism::check::internal::RunOptions;
-use schism::fact_reader::Leadership;
-use schism::fault::{ActionTraits, OperatorStep, Standing};
 use schism::history::{Moment, Operation};
-use schism::kernel_version::KernelBehaviour;
-use schism::schedule::Timing;
+use schism::internal::Stopwatch;
 use schism::seed::{Draws, Seed};
-use schism::simulator::{Harness, MachineState, Operator, ProbeTest, Run, execute_with_harness};
-use schism::trace::ProgramRemarks;
-use schism::trace::{End, Exchange, Remarks, Trace};
 use schism::{ClientId, Event, Io, Node, NodeId, RequestId, Schedule, Time};
+use schism_base::kernel_version::KernelBehaviour;
+use schism_core::campaign::is_cancelled;
+use schism_core::fault::{ActionTraits, OperatorStep, Standing};
+use schism_core::run_options::RunOptions;
+use schism_core::schedule::Timing;
 use schism_linux_kernel::{Alias, Boot, Clocks, Input, JobId, Machine, Output, Packet};
 use schism_linux_node::{Arrival, arrival, packet};
+use schism_recording::fact_reader::Leadership;
+use schism_recording::trace::ProgramRemarks;
+use schism_recording::trace::{End, Exchange, Remarks, Trace};
+use schism_search::any_node::{AnyOp, AnySpec};
+use schism_simulator::{Harness, MachineState, Operator, ProbeTest, Run, execute_with_harness};
 use schism_target_file::own_operations::Patterns;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -670,7 +670,7 @@ impl Harness<Server> for SystemHarness {
         Some(self.logs[node.index()].borrow())
     }
 
-    fn traffic(&self) -> Option<&dyn schism::simulator::TrafficObserver<Message>> {
+    fn traffic(&self) -> Option<&dyn schism_simulator::TrafficObserver<Message>> {
         Some(self)
     }
 

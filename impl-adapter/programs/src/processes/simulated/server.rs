@@ -13,18 +13,18 @@ use crate::processes::exit::RECOVERY_TIME;
 use crate::processes::operator_protocol::{Place, Printed, Request, Status};
 use crate::processes::system::{FactPatterns, MatchedPatterns, NodeSpec};
 use crate::processes::traffic::Traffic;
-use schism::any_node::AnySpec;
-use schism::fact::ReportedFact;
-use schism::fault::{ActiveStall, END_OF_PREEMPTION, StallEvent};
-use schism::node::RemotePanic;
 use schism::verdict::Violation;
-use schism::warning::{Survey, SurveyScope};
 use schism::{ClusterView, Event, Io, Node, NodeId, Role, Time};
+use schism_core::fault::{ActiveStall, END_OF_PREEMPTION, StallEvent};
+use schism_core::node::RemotePanic;
+use schism_core::warning::{Survey, SurveyScope};
 use schism_linux_kernel::{
     Boot, Command, Ending, ErrorExit, FOLDER, FileEffect, Input, Job, JobExit, JobId, JobKind,
     JobRoot, Machine, Output, Packet, ProcessRole, Step, Stream,
 };
 use schism_linux_node::{Defect, Launch, NodeMachine, Program, Timer, log, refusal};
+use schism_reference::fact::ReportedFact;
+use schism_search::any_node::AnySpec;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -638,12 +638,12 @@ impl Node for Server {
         self.machine.messages_at_exit(io)
     }
 
-    fn ip_packets(message: &Message) -> Vec<schism::simulator::IpPacket> {
+    fn ip_packets(message: &Message) -> Vec<schism_simulator::IpPacket> {
         let Message::Link(message) = message else { return Vec::new() };
         schism_linux_node::ip_packets(message)
     }
 
-    fn tcp_segment(message: &Message) -> Option<schism::fault::Segment> {
+    fn tcp_segment(message: &Message) -> Option<schism_core::fault::Segment> {
         let Message::Link(message) = message else { return None };
         schism_linux_node::tcp_segment(message)
     }

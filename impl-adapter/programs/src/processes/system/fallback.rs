@@ -2,11 +2,13 @@
 //! trial decides which meaning such a file expects.
 
 use super::{System, Topology, UNQUOTED_VERSION};
-use schism::any_node::AnyNode;
-use schism::check::{Check, TimeKind, TimeRequest};
-use schism::simulator::Recording;
-use schism::trace::End;
+use schism::check::Check;
+use schism::internal::TimeRequest;
 use schism::{Nemesis, Schedule};
+use schism_recording::trace::End;
+use schism_search::any_node::AnyNode;
+use schism_search::saved_failure::TimeKind;
+use schism_simulator::Recording;
 use std::io::Write;
 
 impl System {

@@ -7,8 +7,8 @@ use super::message::{as_text, keep_start};
 use super::postgres::Postgres;
 use super::redis::Redis;
 use bytes::{Bytes, BytesMut};
-use schism::explain::format_count;
-use schism::secrets::hide_in_free_text;
+use schism_core::secrets::hide_in_free_text;
+use schism_report::explain::format_count;
 
 /// Maximum number of bytes that wait for the rest of their message, in each direction.
 pub(super) const BUFFER_MAX: usize = 1 << 20;
@@ -103,7 +103,7 @@ impl Conversation {
         };
         let versions = messages.chunk_by(|_, next| next.part == Part::Revision);
         let texts = Vec::from_iter(versions.filter_map(|all| Some(&*all.last()?.content.text)));
-        schism::quote::shorten(&format!("{protocol}: {}", texts.join("; ")), LABEL_MAX)
+        schism_core::quote::shorten(&format!("{protocol}: {}", texts.join("; ")), LABEL_MAX)
     }
 
     /// Takes the next bytes of a side, and returns their label.

@@ -2,7 +2,7 @@
 
 use super::message::{Message, Part, Side};
 use schism::history::Moment;
-use schism::traffic::{CONNECT, Call, Closing, Content, Leg, TrafficRecord};
+use schism_recording::traffic::{CONNECT, Call, Closing, Content, Leg, TrafficRecord};
 use std::collections::BTreeMap;
 use std::ops::Range;
 

@@ -2,9 +2,9 @@
 //! success proves less, since a service that cannot do its work still completes handshakes and health checks. Control
 //! cases and the effects of requests show the rest.
 
-use schism::behaviour::{Account, Entry, Topic};
-use schism::secrets::Secrets;
 use schism::{NodeId, Time};
+use schism_core::secrets::Secrets;
+use schism_recording::behaviour::{Account, Entry, Topic};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A run of a test counts further kinds of request as one.

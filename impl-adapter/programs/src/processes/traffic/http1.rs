@@ -4,7 +4,7 @@ use super::message::{Decoder, Messages, Obstacle, Part, Side};
 use super::message::{as_text, keep_start, masked_if, name_or_wildcard};
 use bytes::{Buf, Bytes};
 use httparse::{EMPTY_HEADER, Header, Status};
-use schism::secrets::{hide_in_free_text, mentions_secret};
+use schism_core::secrets::{hide_in_free_text, mentions_secret};
 use std::collections::VecDeque;
 
 const HEADERS_MAX: usize = 128;

@@ -1,8 +1,8 @@
 //! The messages that the decoder of each protocol produces, and the interface of such a decoder.
 
 use bytes::Bytes;
-use schism::secrets::{MASK, Secrets};
-use schism::traffic::Content;
+use schism_core::secrets::{MASK, Secrets};
+use schism_recording::traffic::Content;
 
 /// Maximum number of bytes of a message in which ids are looked for.
 pub(super) const CONTENT_MAX: usize = 8 << 10;
@@ -120,7 +120,7 @@ impl Messages {
             Secrets::default().hide(&mut text);
             let line = Vec::from_iter(text.split_whitespace()).join(" ");
             Content::new(
-                schism::quote::shorten(&schism::explain::printable(&line), TEXT_MAX),
+                schism_core::quote::shorten(&schism_report::explain::printable(&line), TEXT_MAX),
                 &data,
             )
         });

@@ -5,7 +5,7 @@ use super::message::{masked_if, name_or_wildcard, text_or_size};
 use bytes::{Buf, Bytes};
 use resp_rs::ParseError;
 use resp_rs::resp3::{Frame, parse_frame};
-use schism::secrets::{hide_in_free_text, mentions_secret};
+use schism_core::secrets::{hide_in_free_text, mentions_secret};
 
 /// These errors blame the state of the server or of the session, and not the command.
 const SERVER_ERRORS: [&str; 12] = [

@@ -5,11 +5,12 @@ use super::{ClientOp, ClientRet, FIRST_OWN_KEY, PromisedProperty, SetUpRequest, 
 use super::{lag_tolerant_model_property, reads_of_writes};
 use crate::processes::system::{Promise, Topology};
 use schism::Spec;
-use schism::check::{Check, External};
-use schism::judge::KeepsInvariants;
+use schism::check::Check;
+use schism::internal::External;
 use schism::seed::Draws;
 use schism::spec::kv::PutGet;
 use schism::spec::workload::{Access, AnyWorkload, Op, Ret, Workload as Kind};
+use schism_properties::judge::KeepsInvariants;
 use schism_real_time::runner::quiesce::FIRST_PROBE;
 use serde_json::{Value, json};
 use std::sync::Arc;

@@ -5,7 +5,8 @@ use super::{
     reads_of_writes,
 };
 use crate::processes::system::Topology;
-use schism::check::{Check, External};
+use schism::check::Check;
+use schism::internal::External;
 use schism::seed::{Draws, Seed};
 use schism::{Error, Spec};
 use serde_json::Value;

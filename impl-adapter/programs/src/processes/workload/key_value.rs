@@ -5,7 +5,8 @@ use super::{
 };
 use crate::processes::system::Topology;
 use schism::Spec;
-use schism::check::{Check, External};
+use schism::check::Check;
+use schism::internal::External;
 use schism::seed::Draws;
 use schism::spec::kv::{self, Answer, PutGet};
 use schism::spec::kv_delete::{self, PutGetDelete};

@@ -3,7 +3,8 @@
 use super::{ClientOp, ClientRet, SetUpRequest, Workload, add_model_checker, reads_of_writes};
 use crate::processes::system::Topology;
 use schism::Spec;
-use schism::check::{Check, External};
+use schism::check::Check;
+use schism::internal::External;
 use schism::seed::Draws;
 use schism::spec::kv::{Answer, PutGet};
 use schism::spec::kv_counter::{self, WithCounters};

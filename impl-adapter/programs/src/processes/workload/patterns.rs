@@ -3,7 +3,8 @@
 use super::{ClientOp, ClientRet, SetUpRequest, Workload, first_final_read};
 use crate::processes::system::Topology;
 use schism::Spec;
-use schism::check::{Check, External};
+use schism::check::Check;
+use schism::internal::External;
 use schism::seed::Draws;
 use schism_target_file::own_operations::{OwnOp, OwnOperations, Patterns};
 use serde_json::Value;

@@ -3,7 +3,8 @@
 use super::{ClientOp, ClientRet, FIRST_OWN_KEY, SetUpRequest, Workload};
 use crate::processes::system::{ClientKind, Promise, Topology};
 use schism::Spec;
-use schism::check::{Check, External};
+use schism::check::Check;
+use schism::internal::External;
 use schism::seed::Draws;
 use schism::spec::stream::{Answer, KEYS, Message, Op, Stream};
 use serde_json::{Value, json};

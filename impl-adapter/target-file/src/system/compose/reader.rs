@@ -2,7 +2,7 @@
 
 use super::project::Project;
 use crate::sources::{existing, read_text};
-use schism::check::env_var;
+use schism::internal::env_var;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -44,7 +44,7 @@ fn find_place(image: &Image, written: &str) -> Result<String, String> {
 
 /// A file or a folder of the real machine. An engine would create a missing one as a folder.
 fn find_on_host(source: &str, here: &Path) -> Result<(Base, PathBuf), String> {
-    let home = schism::check::env_var("HOME").zip(source.strip_prefix("~/"));
+    let home = schism::internal::env_var("HOME").zip(source.strip_prefix("~/"));
     let path = match home {
         Some((home, rest)) => Path::new(&home).join(rest),
         None => here.join(

@@ -5,7 +5,7 @@ use crate::system::keys::{ACTION_KEYS, CONTAINER_KEYS, Key, ROLE_KEYS, Rule, SYS
 use crate::system::{Lookup, absolute_folder};
 use crate::system::{Topology, show};
 use crate::template::{QUOTED_MEMBERS, Template, Values};
-use schism::check::env_var;
+use schism::internal::env_var;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::fs;

@@ -4,7 +4,7 @@ use super::{NodeSpec, Role, Topology};
 use crate::system::Query;
 use crate::template::Template;
 use schism::NodeId;
-use schism::fact::NodeSet;
+use schism_reference::fact::NodeSet;
 
 /// Nodes that share a leader and a log.
 #[derive(Clone, Debug)]
@@ -86,7 +86,7 @@ impl Topology {
     /// The group of a node's facts that name none.
     pub fn group_of_facts(&self, node: NodeId) -> Option<&'static str> {
         let name = &self.groups[self.group_of(node)].name;
-        (!name.is_empty()).then(|| schism::group::name_of(name))
+        (!name.is_empty()).then(|| schism_core::group::name_of(name))
     }
 
     /// Whether `leader` and `follower` without a group can mean this node. They refer to the first group with a leader

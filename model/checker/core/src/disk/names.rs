@@ -4,8 +4,8 @@ use super::Disk;
 use super::creations::Creation;
 use super::directory::{DIRECTORY, Directory, Kind, Truncation, change};
 use super::stored_files::{Content, File, StoredFiles};
-use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
 use crate::node::{Effect, Node};
+use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
 
 impl<N: Node> Disk<'_, N> {
     /// Cuts a log to a length, or extends it with zeros. A missing log is created.

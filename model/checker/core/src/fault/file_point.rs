@@ -1,8 +1,8 @@
 //! Names a moment in a program by an operation on one of its files: `before it renames snapshot-*.tmp`.
 
 use super::FilePattern;
-use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
 use crate::schedule::lexer::ordinal_ending;
+use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
 use std::fmt;
 use std::ops::Range;
 

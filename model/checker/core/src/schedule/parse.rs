@@ -12,8 +12,8 @@ use crate::fault::{
     DamageKind, FaultKind, HostFault, Nemesis, is_action_word, is_version_change, main_fault_name,
 };
 use crate::group::{role_target, split_role};
-use schism_base::kernel_version::KernelVersion;
 use crate::schedule::{Noise, Schedule};
+use schism_base::kernel_version::KernelVersion;
 use schism_history::error::Error;
 use schism_history::seed::{Ratio, Seed};
 use std::fmt::Display;

@@ -8,7 +8,6 @@ use member_views::MemberViews;
 use schism_core::expectation::{
     ActiveExpectation, ExpectationResult, ExpectationWindow, ExpectedCondition, NodeStatus,
 };
-use schism_reference::fact::{Fact, NodeSet};
 use schism_core::fault::Target;
 use schism_core::node::Node;
 use schism_history::history::{Operation, Outcome};
@@ -17,6 +16,7 @@ use schism_history::spec::Spec;
 use schism_history::time::{Time, micros};
 use schism_history::verdict::{Failure, Verdict, Violation};
 use schism_recording::observation::Observation;
+use schism_reference::fact::{Fact, NodeSet};
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -3,8 +3,6 @@
 //! suspicions and deaths.
 
 use super::Property;
-use schism_reference::fact::{Accuracy, Fact, FactRecord, MemberFact, MemberStatus};
-use schism_reference::fact::{are_exact, come_from_programs};
 use schism_core::fault::FaultKind;
 use schism_core::node::Node;
 use schism_history::id::NodeId;
@@ -13,6 +11,8 @@ use schism_history::verdict::{Failure, Verdict, Violation};
 use schism_recording::fault_timeline::FaultTimeline;
 use schism_recording::observation::Observation;
 use schism_recording::trace::End;
+use schism_reference::fact::{Accuracy, Fact, FactRecord, MemberFact, MemberStatus};
+use schism_reference::fact::{are_exact, come_from_programs};
 use schism_reference::membership::{Clause, Group, Refusal};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

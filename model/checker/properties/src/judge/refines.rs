@@ -2,12 +2,12 @@
 //! that the model allows. The failure names the first fact that does not.
 
 use super::Property;
-use schism_reference::fact::{Fact, FactLine, FactRecord};
 use schism_core::node::Node;
 use schism_history::id::NodeId;
 use schism_history::verdict::{Failure, Verdict, Violation};
 use schism_recording::observation::Observation;
 use schism_recording::trace::GroupRecord;
+use schism_reference::fact::{Fact, FactLine, FactRecord};
 
 /// A model to compare runs with.
 pub trait Model: Send + Sync {

@@ -4,7 +4,6 @@
 use super::{Property, join_nodes};
 use logs::logs;
 pub use logs::{Log, first_refusal};
-use schism_reference::fact::{Config, Entry, Fact, FactRecord, NodeSet, come_from_programs};
 use schism_core::node::Node;
 use schism_history::history::{History, Operation};
 use schism_history::id::{NodeId, RequestId};
@@ -13,6 +12,7 @@ use schism_history::time::Time;
 use schism_history::verdict::{Failure, Verdict, Violation};
 use schism_recording::fact_reader::shorten;
 use schism_recording::observation::Observation;
+use schism_reference::fact::{Config, Entry, Fact, FactRecord, NodeSet, come_from_programs};
 use schism_reference::log_checker::{INDEX_MAX, has_room_for};
 use schism_reference::{Clause, Contradiction, Refusal, SkippedClauses};
 pub use warnings::add_protocol_warnings;

@@ -3,12 +3,12 @@
 
 use super::Property;
 use super::replication::describe_entry;
-use schism_reference::fact::Fact;
 use schism_core::node::Node;
 use schism_history::id::NodeId;
 use schism_history::verdict::{Failure, NO_PANIC, TERMINATES, Verdict, Violation};
 use schism_recording::observation::Observation;
 use schism_recording::trace::{End, Panic};
+use schism_reference::fact::Fact;
 
 /// The property that no node panics. The clause of a failure is the source location, so that the
 /// shrinker does not mistake one panic for another.

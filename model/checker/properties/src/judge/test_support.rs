@@ -1,7 +1,6 @@
 //! Helpers for the tests of properties: a run to fill in by hand, and a node that does nothing.
 
 use schism_core::expectation::ExpectationLog;
-use schism_reference::fact::FactRecord;
 use schism_core::gauge::GaugeLog;
 use schism_core::node::{Event, Io, Node};
 use schism_history::history::{History, Moment};
@@ -11,6 +10,7 @@ use schism_recording::fault_timeline::FaultTimeline;
 use schism_recording::observation::Observation;
 use schism_recording::trace::Recording;
 use schism_recording::trace::{BackupRecord, DataDigest, End, ViewRecord};
+use schism_reference::fact::FactRecord;
 use std::cell::Cell;
 use std::marker::PhantomData;
 

@@ -3,11 +3,11 @@
 //! After the quiesce phase, the log of the node that acknowledged the last write is the truth. A
 //! write is lost if that log does not contain its request.
 
-use schism_reference::fact::{Fact, FactRecord};
 use schism_history::history::{History, Outcome};
 use schism_history::id::{NodeId, RequestId};
 use schism_history::spec::Spec;
 use schism_recording::trace::End;
+use schism_reference::fact::{Fact, FactRecord};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The clients' acknowledged writes of one run, or of many.
@@ -36,8 +36,8 @@ pub fn count_acked_writes<S: Spec>(
 ) -> Option<AckedWrites> {
     let End::Settled { node, .. } = end else { return None };
     // The log of a program may lack any line.
-    let log =
-        FinalLog::new(*node, facts).filter(|_| !schism_reference::fact::come_from_programs(facts))?;
+    let log = FinalLog::new(*node, facts)
+        .filter(|_| !schism_reference::fact::come_from_programs(facts))?;
     let writes = history.operations.iter().filter(|operation| {
         let acked = matches!(operation.outcome, Outcome::Ok(_));
         acked && !operation.is_probe() && !S::is_read(&operation.op)
@@ -101,10 +101,10 @@ impl FinalLog {
 mod tests {
     use super::*;
     use crate::judge::test_support::history;
-    use schism_reference::fact::Entry;
     use schism_history::id::ClientId;
     use schism_history::spec::kv::PutGet;
     use schism_history::time::Time;
+    use schism_reference::fact::Entry;
 
     const fn request(number: u32) -> RequestId {
         RequestId { client: ClientId(0), number }

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::judge::test_support::Mute;
-use schism_reference::fact::{Fact, FactRecord};
 use schism_core::fault::FaultKind;
 use schism_history::history::{History, Moment, Operation};
 use schism_history::id::{ClientId, NodeId, RequestId};
@@ -10,6 +9,7 @@ use schism_history::spec::kv::{Answer, Get, Op, Put, PutGet};
 use schism_history::time::Time;
 use schism_recording::fault_timeline::{FaultInterval, FaultTimeline, Span};
 use schism_recording::trace::Recording;
+use schism_reference::fact::{Fact, FactRecord};
 use std::time::Duration;
 
 const fn at(ms: u64) -> Moment {

@@ -1,7 +1,7 @@
 //! Reads the fields of a reported fact. Each error names the field and what it needs.
 
-use schism_reference::fact::{Entry, Field, MemberFact, MemberStatus, ProtocolMessage};
 use schism_history::seed::Seed;
+use schism_reference::fact::{Entry, Field, MemberFact, MemberStatus, ProtocolMessage};
 
 /// Maximum number of characters of a program's text in a report.
 const QUOTE_MAX: usize = 200;

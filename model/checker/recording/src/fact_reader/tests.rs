@@ -1,10 +1,10 @@
 //! Tests the reader together with the reference model, on lines of three nodes.
 
 use super::*;
-use schism_reference::fact::FactRecord;
 use schism_history::spec::kv::PutGet;
 use schism_history::time::Time;
 use schism_reference::FastLogChecker;
+use schism_reference::fact::FactRecord;
 
 /// Reads lines such as `n1 term term=3 vote=2`. `n1 restarts` begins a life, `n1 is-replaced` takes its data, and a `!`
 /// before the name of a fact takes it from a pattern. Returns the broken clause, or else the doubt, or else the roles.

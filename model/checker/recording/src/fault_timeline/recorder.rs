@@ -7,12 +7,12 @@
 
 use super::{FaultInterval, FaultTimeline, Span};
 use crate::trace::StableLeaderInterval;
-use schism_reference::fact::Config;
 use schism_core::fault::FaultKind;
 use schism_core::node::Role;
 use schism_history::id::NodeId;
 use schism_history::sorting::sort_by_key;
 use schism_history::time::Time;
+use schism_reference::fact::Config;
 
 /// The state of a cluster at one moment.
 pub trait ObservedCluster {

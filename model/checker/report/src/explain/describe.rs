@@ -6,7 +6,6 @@
 #[cfg(test)]
 mod tests;
 
-use schism_reference::fact::Fact;
 use schism_core::fault::{
     ClockFault, CrashPoint, DiskFault, Fault, HostFault, LinkFault, OperatorStep, Overflow,
     RegionFault, Target,
@@ -17,6 +16,7 @@ use schism_history::id::{NodeId, RequestId};
 use schism_history::spec::Spec;
 use schism_history::time::{DurationText, micros};
 use schism_recording::trace::{LinkCount, LossCause};
+use schism_reference::fact::Fact;
 use std::fmt::Write;
 use std::time::Duration;
 

@@ -3,7 +3,6 @@
 use super::comparison::Comparison;
 use super::late_messages::LateMessage;
 use super::lost_write::LostWrite;
-use schism_reference::fact::{Entry, Fact};
 use schism_core::fault::{Fault, Target};
 use schism_core::gauge::GaugeRecord;
 use schism_core::node::Node;
@@ -17,6 +16,7 @@ use schism_properties::judge::convergence::DIFFERENT_DATA;
 use schism_properties::judge::replication::{Log, first_refusal};
 use schism_recording::observation::observe;
 use schism_recording::trace::{End, EventKind, EventRecord, TEST_PROPERTY, Trace};
+use schism_reference::fact::{Entry, Fact};
 use schism_reference::{Clause, Contradiction, Refusal, SkippedClauses, fact_advice};
 use schism_search::counterexample::Counterexample;
 use std::collections::{BTreeMap, BTreeSet};

@@ -7,7 +7,6 @@ use super::describe;
 use super::failure_context::OpOf;
 use super::failure_report::annotate;
 use super::layout::printable;
-use schism_reference::fact::Fact;
 use schism_core::group::GroupReport;
 use schism_core::node::Node;
 use schism_core::schedule::{Schedule, Step};
@@ -18,6 +17,7 @@ use schism_recording::behaviour::Topic;
 use schism_recording::output_times::format_signed;
 use schism_recording::trace::{EventKind, EventRecord, Trace};
 use schism_reference::PersistentLogChecker;
+use schism_reference::fact::Fact;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 

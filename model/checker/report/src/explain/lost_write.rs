@@ -8,7 +8,6 @@
 use super::failure_context::FailureContext;
 use super::reported_logs::{CopyState, ReportedLogs, SoughtEntry};
 use super::request_spread::{Obstacle, RequestSpread};
-use schism_reference::fact::{Config, Fact, FactRecord, NodeSet};
 use schism_core::node::Node;
 use schism_history::history::{Moment, Outcome};
 use schism_history::id::NodeId;
@@ -17,6 +16,7 @@ use schism_history::time::Time;
 use schism_history::verdict::LOST_WRITE;
 use schism_properties::judge::join_nodes;
 use schism_recording::trace::{EventKind, GroupRecord};
+use schism_reference::fact::{Config, Fact, FactRecord, NodeSet};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How a write was lost.

@@ -2,8 +2,8 @@
 //!
 //! Reports may be incomplete, so the answer can also be that it is unknown.
 
-use schism_reference::fact::{Entry, Fact, FactRecord};
 use schism_history::id::{NodeId, RequestId};
+use schism_reference::fact::{Entry, Fact, FactRecord};
 use std::collections::BTreeMap;
 
 /// The entry to look for.

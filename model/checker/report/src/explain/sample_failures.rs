@@ -1,7 +1,6 @@
 //! Small runs, written by hand, whose reports are compared with golden files.
 
 use super::test_trace::{TestTrace, n, violation};
-use schism_reference::fact::{Config, Fact};
 use schism_core::fault::{CrashPoint, EffectKind, Fault, Nemesis, Target};
 use schism_core::schedule::{Anchor, When};
 use schism_history::history::Outcome;
@@ -9,6 +8,7 @@ use schism_history::spec::kv::{Answer, Get, Op, Put};
 use schism_history::time::Time;
 use schism_history::verdict::Violation;
 use schism_recording::trace::{End, EventKind, Panic};
+use schism_reference::fact::{Config, Fact};
 use schism_search::counterexample::Counterexample;
 use std::time::Duration;
 

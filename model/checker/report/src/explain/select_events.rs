@@ -9,7 +9,6 @@ use super::failure_context::FailureContext;
 use super::lost_write::LostWrite;
 use super::reported_logs::CopyState;
 use super::timeline::{Cell, RowKind, RowPriority, RowShape, TimelineColumn, TimelineRow};
-use schism_reference::fact::{Entry, Fact, FactRecord, MemberFact, MemberStatus};
 use schism_core::fault::Fault;
 use schism_core::gauge::GaugeRecord;
 use schism_core::node::Node;
@@ -19,6 +18,7 @@ use schism_history::id::NodeId;
 use schism_history::spec::Spec;
 use schism_history::time::Time;
 use schism_recording::trace::{End, EventKind, NOT_SENT, Panic};
+use schism_reference::fact::{Entry, Fact, FactRecord, MemberFact, MemberStatus};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns all rows up to the failure. Leaders elected before the first step get no row; their

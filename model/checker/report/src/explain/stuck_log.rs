@@ -3,10 +3,10 @@
 
 use super::describe::format_count;
 use super::failure_context::FailureContext;
-use schism_reference::fact::{Entry, Fact, FactRecord, ProtocolMessage};
 use schism_core::node::Node;
 use schism_history::id::{NodeId, join_nodes};
 use schism_history::time::Time;
+use schism_reference::fact::{Entry, Fact, FactRecord, ProtocolMessage};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A counter, with its first and its last value.

@@ -1,6 +1,5 @@
 //! Builds traces and counterexamples by hand, so that reports can be tested without a simulation.
 
-use schism_reference::fact::{Entry, Fact, FactRecord};
 use schism_core::fault::{Fault, Nemesis, Target};
 use schism_core::node::{Event, Io, Node};
 use schism_core::schedule::{Action, Schedule, Step, When};
@@ -13,6 +12,7 @@ use schism_history::verdict::{Failure, Violation};
 use schism_recording::fault_timeline::FaultTimeline;
 use schism_recording::trace::Recording;
 use schism_recording::trace::{Counts, Digest, End, EventKind, EventRecord, StepRecord, Trace};
+use schism_reference::fact::{Entry, Fact, FactRecord};
 use schism_search::counterexample::{Confidence, Cost, Counterexample};
 use std::time::Duration;
 

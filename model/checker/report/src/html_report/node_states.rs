@@ -3,7 +3,6 @@
 
 use super::json::{Json, object};
 use crate::explain::reported_logs::ReportedLog;
-use schism_reference::fact::{Entry, Fact, FactRecord};
 use schism_core::fault::Fault;
 use schism_core::group::GroupReport;
 use schism_core::node::Op;
@@ -15,6 +14,7 @@ use schism_history::spec::Spec;
 use schism_properties::judge::replication::Log;
 use schism_recording::trace::{EventKind, Trace};
 use schism_reference::FastLogChecker;
+use schism_reference::fact::{Entry, Fact, FactRecord};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of all nodes, which advances through a run.

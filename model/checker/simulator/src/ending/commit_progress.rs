@@ -1,13 +1,13 @@
 //! Finds the voters that have not reached the commit index of their leader, by the facts about each log.
 
 use super::log_progress::members_of;
-use schism_reference::fact::{Accuracy, Fact, FactRecord, NodeSet};
 use schism_core::node::Node;
 use schism_core::warning::{Warning, WarningKind};
 use schism_history::id::NodeId;
 use schism_history::time::Time;
 use schism_properties::judge::convergence::format_settle_time;
 use schism_recording::trace::{Remarks, Trace};
+use schism_reference::fact::{Accuracy, Fact, FactRecord, NodeSet};
 use std::time::Duration;
 
 /// A new leader gets one part in this many of the wait to report what was committed before its term.

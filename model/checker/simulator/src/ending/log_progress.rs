@@ -1,9 +1,9 @@
 //! Finds the voters that have not applied the checker's last write, by the facts about each log.
 
-use schism_reference::fact::{Fact, FactRecord, NodeSet};
 use schism_core::node::Node;
 use schism_history::id::{ClientId, NodeId, RequestId};
 use schism_recording::trace::{GroupRecord, Trace};
+use schism_reference::fact::{Fact, FactRecord, NodeSet};
 use std::collections::BTreeSet;
 
 /// The voters of a named group, or else the nodes that have reported on it.

@@ -1,8 +1,8 @@
 //! Temporary faults of a link: it loses a share of its messages, delays them, or has limited
 //! bandwidth and a queue.
 
-use schism_core::fault::{LinkFault, Overflow};
 use schism_base::invariant;
+use schism_core::fault::{LinkFault, Overflow};
 use schism_history::seed::Seed;
 use schism_history::time::{Time, micros};
 use std::collections::VecDeque;

@@ -9,12 +9,12 @@
 use super::super::event_queue::{DeferredAction, QueuedEvent};
 use super::super::manual_steps::LinkEnd;
 use super::super::{MessageInTransit, Simulator};
-use schism_reference::fact::ProtocolMessage;
 use schism_core::node::{Event, Node};
 use schism_history::id::{NodeId, RequestId};
 use schism_history::seed::{Seed, StableHasher};
 use schism_history::sorting::sort;
 use schism_history::time::Time;
+use schism_reference::fact::ProtocolMessage;
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 

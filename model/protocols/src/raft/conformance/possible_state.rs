@@ -4,10 +4,10 @@
 use std::collections::VecDeque;
 
 use super::StepContext;
-use crate::fact::{Config, Entry, Fact, NodeSet, ProtocolMessage};
-use crate::id::NodeId;
 use crate::raft::Role;
 use crate::raft::guards::{self, Guard, GuardResult, Voter, require};
+use schism_history::id::NodeId;
+use schism_reference::fact::{Config, Entry, Fact, NodeSet, ProtocolMessage};
 
 /// A state that a node may be in.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]

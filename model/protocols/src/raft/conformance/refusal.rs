@@ -4,10 +4,10 @@
 
 use super::possible_state::{AnswerKind, LogWrite};
 use super::{NodeCheck, PossibleState};
-use crate::fact::{Entry, Fact, FactRecord, ProtocolMessage};
-use crate::id::NodeId;
 use crate::raft::Role;
 use crate::raft::guards::{self, Guard};
+use schism_history::id::NodeId;
+use schism_reference::fact::{Entry, Fact, FactRecord, ProtocolMessage};
 
 /// The state of a node according to its own reports.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use stateright::Model;
 
 use super::{Conformance, ConformanceFailure};
-use crate::fact::{Entry, Fact, FactRecord, ProtocolMessage};
-use crate::id::NodeId;
+use schism_history::id::NodeId;
+use schism_reference::fact::{Entry, Fact, FactRecord, ProtocolMessage};
 
 use crate::raft::guards::Guard;
 use crate::raft::{Action, Body, Bounds, Bug, Message, Raft, Role, Rules, State};
-use crate::seed::Seed;
-use crate::time::Time;
+use schism_history::seed::Seed;
+use schism_history::time::Time;
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);

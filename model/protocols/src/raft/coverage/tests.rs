@@ -3,10 +3,10 @@
 use stateright::Model;
 
 use super::{Coverage, CoverageRow, CoveringPaths, StepCause};
-use crate::fact::{Fact, FactRecord};
-use crate::id::NodeId;
 use crate::raft::{Bounds, Raft};
-use crate::time::Time;
+use schism_history::id::NodeId;
+use schism_history::time::Time;
+use schism_reference::fact::{Fact, FactRecord};
 
 fn small() -> Coverage {
     let bounds = Bounds { nodes: 2, terms: 1, requests: 0, restarts: 0, ..Bounds::PLAIN };

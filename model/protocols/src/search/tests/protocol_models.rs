@@ -9,11 +9,11 @@ use schism::explorer::Explorer;
 use super::{checked_counts, orbits, shortest_violation};
 use crate::isr::{self, Isr};
 use crate::raft::{Bounds, Bug, Raft, Rules, State};
-use crate::reference::Clause;
-use crate::reference::packed::BitPack;
-use crate::reference::symmetry::RenameNodes;
 use crate::search::{ExplorationEnd, ExploreBuilder, Packing, explore};
 use crate::swim::{self, Swim};
+use schism_reference::Clause;
+use schism_reference::bit_packing::BitPack;
+use schism_reference::symmetry::RenameNodes;
 
 const RAFT_SMALL: Bounds = Bounds { terms: 2, restarts: 0, ..Bounds::PLAIN };
 

@@ -1,7 +1,7 @@
 //! Tests of the set of visited states.
 
 use super::*;
-use crate::seed::Seed;
+use schism_history::seed::Seed;
 
 #[test]
 fn a_visited_state_costs_at_most_32_bytes_and_keeps_its_first_parent() {

@@ -2,8 +2,8 @@
 //! that it breaks.
 
 use super::small_raft::{Bug, TestCluster};
-use crate::{Clause, FastLogChecker, PersistentLogChecker, Refusal, Timeline};
 use crate::fact::Fact;
+use crate::{Clause, FastLogChecker, PersistentLogChecker, Refusal, Timeline};
 use schism_history::id::NodeId;
 use schism_test_scale::{by_scale, cases};
 use std::collections::BTreeMap;
@@ -62,7 +62,6 @@ fn a_correct_raft_that_leaves_out_kinds_of_facts_is_never_refused() {
     }
 }
 
-#[deny(clippy::wildcard_enum_match_arm)]
 fn kind(fact: &Fact) -> u32 {
     match fact {
         Fact::Booted { .. } => 0,
@@ -85,7 +84,6 @@ fn kind(fact: &Fact) -> u32 {
         | Fact::Custom { .. } => unreachable!("nobody asked for details"),
         Fact::Member(_) => unreachable!("a log has no such members"),
         Fact::VoteGranted { .. } | Fact::Program { .. } => unreachable!("these are no programs"),
-        _ => unreachable!(),
     }
 }
 

@@ -17,7 +17,8 @@ mod state_text;
 pub(crate) mod tests;
 
 use super::{ExploredNodes, Explorer, ExplorerPage};
-use crate::check::{RunVerdict, Subject};
+use crate::check::RunVerdict;
+use crate::internal::Subject;
 use moves::{Menu, Move, MoveKind};
 use schism_core::campaign::StopFlag;
 use schism_core::fault::{Fault, ManualStep};

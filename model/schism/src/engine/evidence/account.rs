@@ -8,7 +8,6 @@ use crate::engine::subject::{Judge, RunVerdict, Subject};
 use crate::engine::trials::cases::{checks_availability, fits_cases, with_case_source};
 use crate::engine::trials::small_cases::has_unfinished_base_runs;
 use schism_core::availability::AVAILABLE;
-use schism_reference::fact::{Fact, FactRecord, are_exact};
 use schism_core::fault::{
     Fault, FaultKind, LINK_RESETS, Nemesis, REMOVE_MEMBER, Target, word_of_action,
 };
@@ -21,6 +20,7 @@ use schism_recording::account::BASE_RUNS;
 use schism_recording::behaviour::{Account, Entry, Topic, UndecidedCase};
 use schism_recording::observation::observe;
 use schism_recording::trace::{NOT_SENT, StepRecord, Trace};
+use schism_reference::fact::{Fact, FactRecord, are_exact};
 use schism_reference::{Clause, Needs, SkippedClauses, membership};
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::counterexample::Tally;

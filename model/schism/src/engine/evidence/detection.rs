@@ -1,7 +1,6 @@
 //! Counts the kinds of bugs that a run could have shown, so that a pass can name those that no run could.
 
 use crate::engine::subject::{Judge, Subject};
-use schism_reference::fact::ReportedFact;
 use schism_core::schedule::nearest_word;
 use schism_history::history::Outcome;
 use schism_history::kafka::delivery::Delivery;
@@ -10,6 +9,7 @@ use schism_properties::judge::EventuallyConsistent;
 use schism_recording::behaviour::{Account, Topic};
 use schism_recording::observation::observe;
 use schism_recording::trace::{JUDGE_PROPERTY, Trace};
+use schism_reference::fact::ReportedFact;
 use schism_reference::{Clause, Needs};
 use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
 use schism_simulator::catch_panic_text;

@@ -7,7 +7,6 @@ use super::instrumentation::{UNDEFINED_BEHAVIOUR, instrumentation};
 use super::test_results::{RESULT, missing_result, result_comments};
 use crate::engine::subject::Subject;
 use schism_core::availability::AVAILABLE;
-use schism_reference::fact::Fact;
 use schism_core::fault::{Fault, TestKind};
 use schism_core::schedule::{Action, Schedule};
 use schism_core::warning::{Warning, WarningKind};
@@ -23,6 +22,7 @@ use schism_recording::observation::observe;
 use schism_recording::trace::{
     ASSERTION_PROPERTY, Detector, JUDGE_PROPERTY, Recording, TEST_PROPERTY, Trace,
 };
+use schism_reference::fact::Fact;
 use schism_reference::{Clause, Needs, SkippedClauses};
 use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
 use schism_search::saved_failure::conditions::SystemDigests;

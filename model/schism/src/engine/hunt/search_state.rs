@@ -433,8 +433,8 @@ fn adopt_schedule(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::Finding;
     use crate::engine::hunt::run_hunt;
+    use crate::internal::Finding;
     use crate::{Nemesis, check};
     use schism_core::node::{Event, Io, Node, Role};
     use schism_history::spec::kv::{self, Get, Put};

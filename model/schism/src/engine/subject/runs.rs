@@ -4,8 +4,8 @@
 use super::clock::Work;
 use super::simulation::RunMode;
 use super::{FIRST_FORMAT_WITH_PROGRESS_RULES, Judge, RunVerdict, Subject, timings};
-use schism_core::campaign;
 use schism_base::kernel_version::KernelBehaviour;
+use schism_core::campaign;
 use schism_core::node::Node;
 use schism_core::sabotage::Sabotage;
 use schism_core::schedule::Schedule;

@@ -1,7 +1,7 @@
 //! A pass shows that its checks can fail, and a fix needs a system that has changed.
 
 use super::Target;
-use schism::kernel_version::KernelVersion;
+use schism_base::kernel_version::KernelVersion;
 
 /// Stores the path of each POST, and lists all of them. `store.py` is its storage.
 const SERVICE: &str = r#"import socket

@@ -5,9 +5,9 @@ use crate::linux::descriptors::{Body, Descriptor, ObjectId};
 use crate::linux::processes::Id;
 use crate::linux::threads::Wait;
 use crate::linux::{CallResult, Kernel, NEVER, fail};
-use schism_base::kernel_version::KernelBehaviour;
 use crate::volume::SharedLock;
 use libc::{EBADF, EINVAL};
+use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Pointer, plain_struct};
 use std::ops::Range;
 

@@ -9,8 +9,8 @@ use crate::linux::credentials::{
 };
 use crate::linux::descriptors::Descriptor;
 use crate::linux::{CallResult, Kernel, fail};
-use schism_base::kernel_version::KernelBehaviour;
 use libc::{S_IFDIR, S_IFMT, S_IFREG, S_ISGID, S_ISUID, S_IXGRP};
+use schism_base::kernel_version::KernelBehaviour;
 use schism_files_core::{ContainerMark, Operation, Ownership};
 use schism_linux_trap::Pointer;
 

@@ -14,8 +14,8 @@ use crate::linux::io::Device;
 use crate::linux::processes::Id;
 use crate::linux::warm_starts::{HOOK_FOLDER, HOOKS};
 use crate::linux::{CallResult, Kernel, report_hidden};
-use schism_base::kernel_version::KernelBehaviour;
 use process::Task;
+use schism_base::kernel_version::KernelBehaviour;
 use std::fmt::Display;
 use std::os::unix::fs::FileExt;
 

@@ -2,10 +2,10 @@
 
 use super::cursor::Cursor;
 use super::libraries::{self, export};
-use schism_base::result_file;
 use crate::linux::debug_protocol::{Mapping, ProcessState, user_registers};
 use crate::linux::loader::{Header, Segment};
 use libc::{PF_R, PF_W, PF_X, PROT_EXEC, PROT_READ, PROT_WRITE};
+use schism_base::result_file;
 use schism_linux_trap::{PAGE, Plain, bytes_of, plain_struct};
 use std::collections::BTreeMap;
 use std::fs::{File, Permissions};

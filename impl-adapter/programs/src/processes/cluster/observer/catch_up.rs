@@ -6,9 +6,9 @@ use super::Observer;
 use crate::processes::client::Reply;
 use crate::processes::workload::own_requests;
 use schism::history::Outcome;
-use schism::kernel_version::KernelBehaviour;
 use schism::spec::workload::{AnyWorkload, Op, Ret};
 use schism::{NodeId, Spec};
+use schism_base::kernel_version::KernelBehaviour;
 use tokio::time::{Instant, sleep};
 
 /// While a follower refuses reads, the pause between them is one part in this many of that time.

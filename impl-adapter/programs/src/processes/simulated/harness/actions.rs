@@ -6,7 +6,7 @@ use crate::processes::action_state::{ActionState, admit_step};
 use crate::processes::cluster::actions::count_action;
 use crate::processes::operator_protocol::Order;
 use schism::NodeId;
-use schism::fault::OperatorStep;
+use schism_core::fault::OperatorStep;
 
 impl SystemHarness {
     pub(super) fn instruct(&self, step: &OperatorStep, node: Option<NodeId>) -> Result<(), String> {
@@ -37,7 +37,7 @@ impl SystemHarness {
     ) {
         let error = error.map(|error| self.with_real_paths(error));
         let (trace, at) = run.extend_trace();
-        if name == schism::flushes::FLUSH_ACTION {
+        if name == schism_recording::flushes::FLUSH_ACTION {
             trace.remarks.flushes.end(at, error.is_none());
         }
         count_action(&mut trace.remarks.account, name, error);

@@ -4,11 +4,11 @@ use super::SystemHarness;
 use crate::processes::operator_protocol::{CompleteBackup, Stage};
 use crate::processes::simulated::server::Server;
 use schism::NodeId;
-use schism::any_node::{AnyOp, AnyRet, AnySpec};
-use schism::behaviour::Topic;
 use schism::history::{Moment, Operation, Outcome};
-use schism::kernel_version::KernelBehaviour;
-use schism::trace::{BackupRecord, End, Trace};
+use schism_base::kernel_version::KernelBehaviour;
+use schism_recording::behaviour::Topic;
+use schism_recording::trace::{BackupRecord, End, Trace};
+use schism_search::any_node::{AnyOp, AnyRet, AnySpec};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -5,12 +5,12 @@ use super::{Progress, ServerRun, SystemHarness, Transit};
 use crate::lock;
 use crate::processes::operator_protocol::Request;
 use crate::processes::simulated::server::Message;
-use schism::behaviour::Topic;
-use schism::campaign::is_cancelled;
-use schism::kernel_version::KernelBehaviour;
-use schism::trace::Remarks;
 use schism::{NodeId, Schedule};
+use schism_base::kernel_version::KernelBehaviour;
+use schism_core::campaign::is_cancelled;
 use schism_linux_kernel::{Conditions, Input};
+use schism_recording::behaviour::Topic;
+use schism_recording::trace::Remarks;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

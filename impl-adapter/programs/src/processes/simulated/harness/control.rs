@@ -3,7 +3,7 @@
 use super::{ServerRun, SystemHarness};
 use crate::processes::simulated::test_runs::TestRun;
 use schism::NodeId;
-use schism::fault::TestKind;
+use schism_core::fault::TestKind;
 
 impl SystemHarness {
     /// Reboots all services with the files of their setup. Returns the commands that follow the final ones: a driver

@@ -7,11 +7,11 @@ use crate::processes::diagnosis::explain_failed_set_up;
 use crate::processes::exit::describe_output;
 use crate::processes::operator_protocol::output_mark;
 use crate::processes::system::QUIET_WAIT;
-use schism::check::Stopwatch;
-use schism::check::internal::FAILED_SET_UP;
-use schism::trace::End;
-use schism::warning::SurveyScope;
+use schism::internal::FAILED_SET_UP;
+use schism::internal::Stopwatch;
 use schism::{Node, NodeId};
+use schism_core::warning::SurveyScope;
+use schism_recording::trace::End;
 
 impl SystemHarness {
     /// Ends the run without a verdict.

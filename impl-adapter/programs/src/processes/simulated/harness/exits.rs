@@ -11,13 +11,13 @@ use crate::processes::cluster::restarts::{
 use crate::processes::diagnosis::with_cause;
 use crate::processes::exit::{EXIT, describe_exit, describe_failed_start};
 use crate::processes::simulated::server::LifeStage;
-use schism::fault::FaultKind;
-use schism::kernel_version::KernelBehaviour;
-use schism::trace::{End, Remarks};
 use schism::verdict::Violation;
 use schism::{NodeId, Time};
+use schism_base::kernel_version::KernelBehaviour;
+use schism_core::fault::FaultKind;
 use schism_linux_kernel::{Ending, ErrorExit, ProcessRole};
 use schism_linux_node::Defect;
+use schism_recording::trace::{End, Remarks};
 use std::time::Duration;
 
 /// The time after which a control case starts a service again that has ended.

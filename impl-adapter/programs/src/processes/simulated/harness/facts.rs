@@ -3,11 +3,11 @@
 
 use super::{Progress, ServerRun, SystemHarness, life};
 use crate::processes::operator_protocol::{Order, Stage, Status};
-use schism::group::GroupReport;
-use schism::reference::membership::Group;
-use schism::trace::End;
-use schism::warning::WarningLevel;
 use schism::{Fact, NodeId, Role};
+use schism_core::group::GroupReport;
+use schism_core::warning::WarningLevel;
+use schism_recording::trace::End;
+use schism_reference::membership::Group;
 use std::time::Duration;
 
 /// The time between two looks at the beliefs of the members.

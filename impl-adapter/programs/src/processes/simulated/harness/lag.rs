@@ -8,11 +8,11 @@ use super::{ServerRun, SystemHarness};
 use crate::processes::operator_protocol::{ToOperator, encode};
 use crate::processes::simulated::test_runs::TestRun;
 use schism::Schedule;
-use schism::any_node::AnyOp;
-use schism::explain::format_duration;
-use schism::kernel_version::KernelBehaviour;
-use schism::trace::{ASSERTION_PROPERTY, TEST_PROPERTY};
+use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_kernel::Input;
+use schism_recording::trace::{ASSERTION_PROPERTY, TEST_PROPERTY};
+use schism_report::explain::format_duration;
+use schism_search::any_node::AnyOp;
 use std::cell::Cell;
 use std::time::Duration;
 

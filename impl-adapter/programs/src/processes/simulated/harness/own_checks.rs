@@ -4,15 +4,15 @@ use super::{Progress, ServerRun, SystemHarness};
 use crate::processes::simulated::server::Server;
 use crate::processes::simulated::test_runs::{TestResult, TestRun};
 use crate::processes::system::{GroupOrigin, Topology};
-use schism::behaviour::{Account, Entry, Topic};
-use schism::fault::{TO_THE_END, TestKind};
-use schism::kernel_version::KernelBehaviour;
 use schism::seed::Seed;
-use schism::simulator::{Operator, ProbeTest};
-use schism::trace::{End, Trace};
 use schism::verdict::Violation;
 use schism::{NodeId, Time};
+use schism_base::kernel_version::KernelBehaviour;
+use schism_core::fault::{TO_THE_END, TestKind};
 use schism_linux_kernel::{Input, JobExit, Output};
+use schism_recording::behaviour::{Account, Entry, Topic};
+use schism_recording::trace::{End, Trace};
+use schism_simulator::{Operator, ProbeTest};
 use std::time::Duration;
 
 /// The time that commands may go on after all faults have ended, if only `eventually_` commands follow and the

@@ -4,12 +4,12 @@ use super::SystemHarness;
 use crate::processes::simulated::server::{Message, Observations, Server};
 use crate::processes::system::Topology;
 use crate::processes::traffic::{Judging, Traffic};
-use schism::fault::{Fault, TestKind};
-use schism::schedule::Action;
-use schism::simulator::{Passage, TrafficObserver};
-use schism::trace::Trace;
 use schism::{NodeId, Schedule};
+use schism_core::fault::{Fault, TestKind};
+use schism_core::schedule::Action;
 use schism_linux_kernel::Packet;
+use schism_recording::trace::Trace;
+use schism_simulator::{Passage, TrafficObserver};
 use std::rc::Rc;
 
 fn packets(message: &Message) -> &[Packet] {

@@ -9,8 +9,8 @@ use super::{
     Transit, execute_with_harness, life, lock,
 };
 use schism::Seed;
-use schism::behaviour::{Account, Topic};
-use schism::simulator::BITS_AFTER_SET_UP;
+use schism_recording::behaviour::{Account, Topic};
+use schism_simulator::BITS_AFTER_SET_UP;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;

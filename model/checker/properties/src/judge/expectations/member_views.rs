@@ -1,10 +1,10 @@
 //! Follows which members each node sees. A [`ClusterView`](schism_core::expectation::ClusterView) has room for 64, so the views of a
 //! larger cluster come from its [facts](schism_core::fact::MemberFact). So do those of nodes that report no such view.
 
-use schism_reference::fact::{Fact, FactRecord, MemberFact, are_exact};
 use schism_core::node::Node;
 use schism_history::id::NodeId;
 use schism_recording::observation::Observation;
+use schism_reference::fact::{Fact, FactRecord, MemberFact, are_exact};
 use schism_reference::membership::Group;
 
 /// The members that each node regards as alive or suspect, according to the facts so far.

@@ -5,11 +5,11 @@ use crate::judge::test_support::{Run, at};
 use schism_core::expectation::{
     ClusterView, Expectation, ExpectationLog, NodeStatus, StatusChange,
 };
-use schism_reference::fact::{Fact, FactRecord, NodeSet};
 use schism_core::schedule::{Action, Schedule};
 use schism_history::history::{Moment, Operation};
 use schism_history::id::{ClientId, NodeId, RequestId};
 use schism_history::spec::kv::{Answer as Ret, Op, Put, PutGet};
+use schism_reference::fact::{Fact, FactRecord, NodeSet};
 
 /// Builds a run one change at a time.
 struct RunBuilder {

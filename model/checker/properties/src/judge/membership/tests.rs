@@ -4,7 +4,6 @@
 use super::{Membership, MembershipBounds};
 use crate::judge::Property;
 use crate::judge::test_support::Run;
-use schism_reference::fact::{Fact, FactRecord};
 use schism_core::fault::FaultKind;
 use schism_history::id::NodeId;
 use schism_history::spec::group::Group;
@@ -12,6 +11,7 @@ use schism_history::time::Time;
 use schism_history::verdict::Verdict;
 use schism_recording::fault_timeline::{FaultInterval, FaultTimeline, Span};
 use schism_recording::trace::End;
+use schism_reference::fact::{Fact, FactRecord};
 use std::time::Duration;
 
 /// Limits for a period of 100 ms.

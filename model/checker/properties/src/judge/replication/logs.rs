@@ -1,11 +1,11 @@
 //! Feeds each replicated log of a run to a reference model of its own: that of each replication group, and that of
 //! the facts without a group.
 
-use schism_reference::fact::{Fact, FactRecord, come_from_programs};
 use schism_core::node::Node;
 use schism_history::id::RequestId;
 use schism_recording::observation::Observation;
 use schism_recording::trace::{End, GroupRecord};
+use schism_reference::fact::{Fact, FactRecord, come_from_programs};
 use schism_reference::{Clause, FastLogChecker, Refusal, SkippedClauses};
 use std::collections::{BTreeMap, BTreeSet};
 

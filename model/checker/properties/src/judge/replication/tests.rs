@@ -4,9 +4,6 @@
 use super::Reference;
 use crate::judge::Property;
 use crate::judge::test_support::Run;
-use schism_reference::fact::Fact;
-use schism_reference::fact::Fact::{Acked, Appended, Applied, Booted, Committed, Elected, Term};
-use schism_reference::fact::{Config, Entry, FactRecord};
 use schism_history::history::{History, Moment, Operation, Outcome};
 use schism_history::id::{ClientId, NodeId, RequestId};
 use schism_history::spec::kv::{Answer, Put, PutGet};
@@ -14,6 +11,9 @@ use schism_history::time::Time;
 use schism_history::verdict::{Verdict, Violation};
 use schism_recording::trace::End;
 use schism_reference::Clause;
+use schism_reference::fact::Fact;
+use schism_reference::fact::Fact::{Acked, Appended, Applied, Booted, Committed, Elected, Term};
+use schism_reference::fact::{Config, Entry, FactRecord};
 
 /// The request of client c0 with this number. In order, they are `put k1 0`, `put k1 10`, `put k1
 /// 20`, ...

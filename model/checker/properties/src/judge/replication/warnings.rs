@@ -1,14 +1,16 @@
 //! Raises the warnings about rules of Raft that other correct protocols may break.
 
 use super::logs::{Log, logs};
-use schism_reference::fact::{Fact, FactRecord};
 use schism_core::node::Node;
 use schism_core::warning::{Warning, WarningKind};
 use schism_history::time::Time;
 use schism_recording::idle_periods::IDLE_MIN;
 use schism_recording::observation::observe;
 use schism_recording::trace::{Remarks, Trace};
-use schism_reference::log_checker::departures::{Departure, DepartureKind, LogEnd, find_departures};
+use schism_reference::fact::{Fact, FactRecord};
+use schism_reference::log_checker::departures::{
+    Departure, DepartureKind, LogEnd, find_departures,
+};
 use std::collections::BTreeSet;
 
 /// Adds the warnings that follow from the facts of a run with `nodes` nodes, which ends `now`.
@@ -22,8 +24,10 @@ pub fn add_protocol_warnings<N: Node>(trace: &mut Trace<N>, nodes: u32, now: Tim
         let departures = find_departures(log.new_checker(nodes), log.facts);
         checked.extend(departures.checked.iter().copied().map(warning_kind));
         checked.extend((!calm_periods.is_empty()).then_some(WarningKind::UnstableLeader));
-        let of_steps =
-            departures.found.iter().map(|(record, it)| (warning_kind(it.kind()), *record, describe(*it)));
+        let of_steps = departures
+            .found
+            .iter()
+            .map(|(record, it)| (warning_kind(it.kind()), *record, describe(*it)));
         let of_periods =
             calm_periods.iter().filter_map(|period| find_unstable_leader(log, nodes, *period));
         for (kind, record, text) in of_steps.chain(of_periods) {

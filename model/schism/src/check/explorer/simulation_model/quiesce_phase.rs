@@ -2,7 +2,8 @@
 
 use super::moves::{Move, MoveKind};
 use super::{EVENTS_BEFORE_FAILURE, RunPath, SimulationModel, TURNS_MAX, first_failing};
-use crate::check::{RunVerdict, Subject};
+use crate::check::RunVerdict;
+use crate::internal::Subject;
 use schism_core::node::Node;
 use schism_core::schedule::Schedule;
 use schism_recording::observation::observe;

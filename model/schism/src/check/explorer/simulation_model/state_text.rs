@@ -4,7 +4,6 @@
 use super::moves::Move;
 use super::{RunPath, SimulationModel, StateDetails};
 use crate::check::RunVerdict;
-use schism_reference::fact::Fact;
 use schism_core::gauge::latest_values;
 use schism_core::node::Node;
 use schism_core::schedule::Schedule;
@@ -13,6 +12,7 @@ use schism_history::id::NodeId;
 use schism_history::seed::StableHasher;
 use schism_history::spec::Spec;
 use schism_recording::trace::{End, StepRecord, Trace};
+use schism_reference::fact::Fact;
 use schism_reference::{PersistentLogChecker, Timeline};
 use schism_report::erased::reference_timeline;
 use schism_simulator::{NOTE_NOT_TRIGGERED, Op, Recording, RunState, catch_panic_text};
