@@ -5,3 +5,4 @@
 pub mod invariant;
 pub mod kernel_version;
 pub mod result_file;
+pub mod text;
