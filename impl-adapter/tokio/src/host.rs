@@ -3,8 +3,9 @@
 use crate::program::{Notice, Start, spawn_spared};
 use crate::status::Change;
 use schism::{ClusterView, NodeId, RequestId, Role};
-use schism_linux_kernel::{FOLDER, address_of, guest};
+use schism_linux_kernel::guest;
 use schism_linux_node::NODES_MAX;
+use schism_linux_types::{FOLDER, address_of};
 use schism_reference::fact::MemberFact;
 use serde::Serialize;
 use std::collections::BTreeMap;

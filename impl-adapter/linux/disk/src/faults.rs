@@ -69,3 +69,20 @@ impl Faults {
         Faults::parse(&names.collect::<Vec<String>>().join(" "))
     }
 }
+
+/// An error, and the calls that can have it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum CallError {
+    /// `EIO` from writes and syncs.
+    Io,
+    /// `EACCES` from calls with a path.
+    Denied,
+    /// `ENOENT` from opening.
+    Missing,
+    /// `EMFILE` from opening.
+    TooManyFiles,
+    /// `EROFS` from all changes.
+    ReadOnly,
+    /// `EAGAIN` from taking a lock. A call that waits for its lock waits until the fault ends.
+    Locked,
+}

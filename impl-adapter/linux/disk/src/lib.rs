@@ -19,7 +19,7 @@ pub use content::{Content, PAGE};
 pub use disk::{Disk, Guarantees, Kept, SECTOR, Unsynced};
 #[doc(hidden)]
 pub use disk::{Keeping, Loss, Rule, Rules, SavedBy};
-pub use faults::Faults;
+pub use faults::{CallError, Faults};
 pub use image::Image;
 pub use journal::{HEADER, Numbers, read_journal};
 pub use operation::{Operation, ROOT};

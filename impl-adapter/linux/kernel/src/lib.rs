@@ -6,12 +6,8 @@
 //!
 //! The interface is only for the crates of Schism.
 
-mod addresses;
-mod alias;
 mod code;
-mod container;
 mod debug_options;
-mod image;
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 mod linux;
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")))]
@@ -26,42 +22,37 @@ pub mod survey;
 mod survivors;
 mod volume;
 
-pub use addresses::{Addresses, GATEWAY, PublishedPort};
-pub use alias::Alias;
 pub use code::{
     FileId, FilePlaces, Function, NeededLibraries, PreemptionRules, ProbedFile, Residue, Stall,
     StallPoints, Stalls, kind_of_line, point_digest,
 };
-pub use container::{Base, Container, JobRoot, Mount, SharedUse, SharedUseKind, User};
 pub use debug_options::DebugOptions;
-pub use image::{ImageFile, ImageRoot, Listing, follow_links};
 pub use linux::{
     IS_SUPPORTED, Machine, Probes, ProgramCode, Recording, adopt_used_files, describe_used_files,
     find_difference, guest, setup_files, used_files, with_cold_starts,
 };
 
-pub use packet::{Header, Packet, SegmentKind, address_of, node_at};
+pub use packet::{Header, Packet, SegmentKind};
 pub use ports::{PORT_OWNERS, server_ports};
 pub use protocol::{
     Boot, Circumstances, Clocks, Command, Conditions, DiskFaults, Ending, EndlessLoop, ErrorExit,
     FileEffect, Hits, Input, Job, JobExit, JobId, JobKind, Limits, Nanoseconds, Output, OutputKind,
     ProcessRole, Step, Stream, Usage, exhausts_computer,
 };
+pub use schism_linux_types::{
+    Addresses, Alias, Base, Container, FOLDER, GATEWAY, ImageFile, ImageRoot, JobRoot, Listing,
+    Mount, PublishedPort, START_DATE, SharedUse, SharedUseKind, User, address_of, follow_links,
+    node_at,
+};
 pub use stack::{Crash, Frame, Stack, crash_signal_name, describe_frames, own_functions};
 pub use survivors::Survivors;
 pub use volume::VolumeChange;
-
-/// The path of a node's folder, as its program sees it.
-pub const FOLDER: &str = "/schism/data";
 
 /// The file to which programs write their assertions, if the machine has a [`Boot::sdk_library`].
 pub const ASSERTION_FILE: &str = "/schism/tmp/sdk.jsonl";
 
 /// The program that takes a number of seconds, and makes an [`Output::StopFaults`].
 pub const STOP_FAULTS_PROGRAM: &str = "/usr/lib/schism/stop-faults";
-
-/// The usual wall clock at the start of a run, in seconds since 1970: 2030-01-01 00:00 UTC.
-pub const START_DATE: u64 = 1_893_456_000;
 
 /// The file to which programs append their facts; see [`Output::Facts`].
 pub const FACT_FILE: &str = "/schism/tmp/facts.jsonl";

@@ -1,28 +1,10 @@
-//! The addresses of nodes, and the packets between them.
+//! The packets between nodes.
 
 use crate::ports::TOOL_PORTS;
+use schism_linux_types::node_at;
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use std::net::{IpAddr, SocketAddr};
-
-/// The address of a node, from the range that RFC 2544 reserves for tests.
-#[must_use]
-pub fn address_of(node: u8) -> IpAddr {
-    address_after(node, 0)
-}
-
-/// The address of a node that has moved this number of times.
-pub(crate) fn address_after(node: u8, moves: u32) -> IpAddr {
-    IpAddr::from([198, 18, moves as u8, node])
-}
-
-/// The node that has or had this address.
-#[must_use]
-pub fn node_at(address: IpAddr) -> Option<u8> {
-    let IpAddr::V4(address) = address else { return None };
-    let [198, 18, _, node @ 1..=254] = address.octets() else { return None };
-    Some(node)
-}
+use std::net::SocketAddr;
 
 /// Whether a [tool](crate::JobKind::Tool) has the socket with this address.
 pub(crate) fn is_end_of_tool(end: SocketAddr) -> bool {

@@ -1,6 +1,7 @@
 //! The values that a test and the kernel of a node exchange.
 
-use crate::{Alias, Container, JobRoot, Packet, ProbedFile, SharedUse, Stalls, Survivors};
+use crate::{Packet, ProbedFile, Stalls, Survivors};
+use schism_linux_types::{Alias, Container, JobRoot, SharedUse};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -39,7 +40,7 @@ pub struct Boot {
     /// The names that resolve, each with its node. A name can have several.
     pub names: Vec<(String, u8)>,
     /// The further addresses of containers.
-    pub addresses: crate::Addresses,
+    pub addresses: schism_linux_types::Addresses,
     /// Replaces [`START_DATE`](crate::START_DATE).
     pub date: Option<u64>,
     /// The machine's own name, if it is not `n` with its number.

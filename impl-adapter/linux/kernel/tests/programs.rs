@@ -21,9 +21,9 @@ mod snapshots;
 mod trap;
 
 use schism_linux_kernel::{
-    Alias, Boot, Clocks, Command, Ending, FOLDER, FileEffect, Input, Job, JobKind, JobRoot,
-    Machine, Output,
+    Boot, Clocks, Command, Ending, FileEffect, Input, Job, JobKind, Machine, Output,
 };
+use schism_linux_types::{Alias, FOLDER, JobRoot};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};

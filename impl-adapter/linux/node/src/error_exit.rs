@@ -1,11 +1,11 @@
 //! Turns an error exit that does not end its node into a warning, for the nodes that no target file describes.
 
 use crate::has_exception_banner;
-use crate::output::without_colours;
 use schism::NodeId;
 use schism::verdict::message_pattern;
 use schism_core::warning::{Warning, WarningKind, Weight};
 use schism_linux_kernel::{Ending, ErrorExit, ProcessRole};
+use schism_linux_types::without_colours;
 
 /// A warning quotes at most this number of the last lines of a process.
 const LINES_MAX: usize = 8;

@@ -1,11 +1,11 @@
 //! Recognises the reports that runtimes print for an uncaught exception or a panic. Only their banners count: a
 //! stack trace alone may be that of an exception which the program has handled and logged.
 
-use crate::output::without_colours;
 use schism::NodeId;
 use schism::verdict::message_pattern;
 use schism_core::warning::{Warning, WarningKind, Weight};
 use schism_linux_kernel::Circumstances;
+use schism_linux_types::without_colours;
 
 /// The words that precede the traceback of an uncaught exception in Python, each with the code
 /// that it has ended.

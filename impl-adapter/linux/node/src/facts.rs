@@ -1,6 +1,7 @@
 //! Splits what a node appends to its file of facts into JSON objects.
 
-use schism_reference::fact::{Field, ReportedFact};
+use schism_linux_types::fact_of_object;
+use schism_reference::fact::ReportedFact;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::Value;
 use std::fmt;
@@ -42,47 +43,9 @@ impl<'de> Visitor<'de> for Members {
     }
 }
 
-fn to_text(value: Value) -> String {
-    match value {
-        Value::String(text) => text,
-        other => other.to_string(),
-    }
-}
-
 fn quote(text: &str) -> String {
     let first_line = text.trim_start().lines().next().unwrap_or_default();
     schism_report::explain::printable(first_line).chars().take(QUOTE_MAX).collect()
-}
-
-/// The fact that an object with these members stands for. `text` is the object as JSON.
-///
-/// # Errors
-/// It has no name.
-pub fn fact_of_object(
-    mut members: Vec<(String, Value)>,
-    text: String,
-    is_logged: bool,
-) -> Result<ReportedFact, String> {
-    let name = members
-        .iter()
-        .position(|(key, _)| key.eq_ignore_ascii_case("fact"))
-        .map(|index| members.remove(index).1);
-    let Some(Value::String(name)) = name else {
-        return Err(format!("`fact` must be its name: {}", quote(&text)));
-    };
-    // The parser has rounded it, so different digests could look equal.
-    let is_rounded =
-        |value: &Value| value.is_f64() && value.as_f64().is_some_and(|it| it.abs() > 9e15);
-    if members.iter().any(|(key, value)| key.eq_ignore_ascii_case("digest") && is_rounded(value)) {
-        return Err(format!("a `digest` of more than 64 bits must be a text: {}", quote(&text)));
-    }
-    let field = |value| match value {
-        Value::Null => Field::Null,
-        Value::Array(items) => Field::List(items.into_iter().map(to_text).collect()),
-        other => Field::Text(to_text(other)),
-    };
-    let fields = members.into_iter().map(|(key, value)| (key, field(value))).collect();
-    Ok(ReportedFact { name, fields, text, is_logged })
 }
 
 impl FactFile {
@@ -98,7 +61,9 @@ impl FactFile {
             let length = match objects.next() {
                 Some(Ok(Members(members))) => {
                     let text = String::from_utf8_lossy(&rest[..objects.byte_offset()]);
-                    facts.push(fact_of_object(members, text.replace(['\r', '\n'], " "), false));
+                    let fact = fact_of_object(members, text.replace(['\r', '\n'], " "), false);
+                    facts
+                        .push(fact.map_err(|(reason, text)| format!("{reason}: {}", quote(&text))));
                     objects.byte_offset()
                 }
                 Some(Err(error)) if !error.is_eof() => {

@@ -23,10 +23,11 @@ mod wake_up;
 pub use defect::{Defect, DefectKind};
 pub use disk::REACTION_TIME;
 pub use exceptions::has_exception_banner;
-pub use facts::{FACTS_VARIABLE, FactFile, fact_of_object};
+pub use facts::{FACTS_VARIABLE, FactFile};
 pub use link::{
     Arrival, Message, arrival, ip_packets, packet, refusal, reset_instead, tcp_segment,
 };
 pub use machine::{Launch, NODES_MAX, NodeMachine, Program, Timer};
-pub use output::{is_logging, log, without_colours};
+pub use output::{is_logging, log};
 pub use scanner::OutputScanner;
+pub use schism_linux_types::{fact_of_object, without_colours};

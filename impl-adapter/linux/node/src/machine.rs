@@ -6,7 +6,7 @@ use crate::error_exit::error_exit_warning;
 use crate::facts::{FACTS_VARIABLE, FactFile};
 use crate::host_faults::HostFaults;
 use crate::link::{self, Message, Peers};
-use crate::output::{log, without_colours};
+use crate::output::log;
 use crate::scanner::OutputScanner;
 use crate::sightings::note_sightings;
 use crate::wake_up::WakeUp;
@@ -18,8 +18,10 @@ use schism_core::node::{LateStart, RemotePanic, Unreliable};
 use schism_core::warning::{Survey, SurveyScope, Warning, WarningKind, Weight};
 use schism_linux_kernel::{
     Boot, Clocks, Ending, ErrorExit, FACT_FILE, Input, Machine, Nanoseconds, Output, Packet, Step,
-    Survivors, address_of,
+    Survivors,
 };
+use schism_linux_types::address_of;
+use schism_linux_types::without_colours;
 use schism_recording::trace::Panic;
 use schism_reference::fact::ReportedFact;
 use std::collections::BTreeMap;
@@ -503,7 +505,7 @@ impl NodeMachine {
                 Output::Usage(usage) => self.faults.usage = usage,
                 Output::Log(line) => {
                     log(&line);
-                    io.record_output(&crate::output::without_colours(&line));
+                    io.record_output(&schism_linux_types::without_colours(&line));
                     program.logged_facts(&line).into_iter().for_each(|it| io.report_fact(Ok(it)));
                 }
                 Output::Facts(bytes) if bytes.is_empty() => program.note_fact_file(),

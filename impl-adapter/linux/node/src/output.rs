@@ -1,5 +1,7 @@
 //! Passes the lines that a program prints to the report.
 
+use schism_linux_types::without_colours;
+
 /// Whether this run records the output of its nodes, as that of a report does.
 #[must_use]
 pub fn is_logging() -> bool {
@@ -26,13 +28,4 @@ pub fn log(line: &str) {
         Some("TRACE") => tracing::trace!(target: "output", "{text}"),
         _ => tracing::info!(target: "output", "{text}"),
     }
-}
-
-/// Removes the escape sequences of terminals.
-#[must_use]
-pub fn without_colours(line: &str) -> String {
-    let mut parts = line.split('\x1b');
-    let first = parts.next();
-    let rest = parts.filter_map(|part| part.split_once(char::is_alphabetic)).map(|(_, text)| text);
-    first.into_iter().chain(rest).collect()
 }

@@ -3,11 +3,11 @@
 
 use crate::defect::{Defect, DefectKind};
 use crate::exceptions::Exceptions;
-use crate::output::without_colours;
 use crate::sanitizers::{Report, read_undefined_behaviour};
 use schism::NodeId;
 use schism_core::warning::Warning;
 use schism_linux_kernel::{Output, OutputKind, Step, Stream};
+use schism_linux_types::without_colours;
 use schism_report::explain::line_start;
 use std::borrow::Cow;
 use std::collections::BTreeMap;

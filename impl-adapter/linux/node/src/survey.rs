@@ -3,7 +3,8 @@
 use schism::NodeId;
 use schism_core::warning::{PeerWait, Survey, SurveyScope, Warning, WarningKind, Weight, Workers};
 use schism_linux_kernel::survey::{self as kernel, Blocker, BusyLoop, Resources, ThreadState};
-use schism_linux_kernel::{Clocks, Frame, Input, Machine, Output, Stack, node_at, own_functions};
+use schism_linux_kernel::{Clocks, Frame, Input, Machine, Output, Stack, own_functions};
+use schism_linux_types::node_at;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -25,6 +25,7 @@ mod memory_folder;
 pub use linux::local;
 pub use linux::{TracedFolder, TracedProgram};
 pub use memory_folder::MemoryFolder;
+pub use schism_files_core::CallError;
 
 /// The end of the description of a lost call that was made before [`TracedFolder::end_set_up`].
 pub const FROM_SET_UP: &str = "; this call was part of the set-up";
@@ -56,24 +57,6 @@ pub enum CallFault {
     Misdirect,
     /// This percentage of the calls that can have the error fail, evenly spread from the first on.
     Error(CallError, u8),
-}
-
-/// An error, and the calls that can have it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub enum CallError {
-    /// `EIO` from writes and syncs.
-    Io,
-    /// `EACCES` from calls with a path.
-    Denied,
-    /// `ENOENT` from opening.
-    Missing,
-    /// `EMFILE` from opening.
-    TooManyFiles,
-    /// `EROFS` from all changes.
-    ReadOnly,
-    /// `EAGAIN` from taking a lock. A call that waits for its lock waits until the fault ends.
-    Locked,
 }
 
 /// Damage to stored data.

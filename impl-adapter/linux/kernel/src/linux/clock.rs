@@ -108,7 +108,8 @@ impl Kernel {
     pub(super) fn read_clock(&self, clock: Clock) -> Nanoseconds {
         match clock {
             Clock::Wall => {
-                let start = self.boot.date.unwrap_or(crate::START_DATE).saturating_mul(SECOND);
+                let start =
+                    self.boot.date.unwrap_or(schism_linux_types::START_DATE).saturating_mul(SECOND);
                 self.clocks.now.saturating_add(start).saturating_add(self.clocks.jumped)
             }
             Clock::Monotonic => match self.boot.rebooted_at {

@@ -7,9 +7,11 @@ use super::arguments::Call;
 use super::network::interfaces::Interface;
 use super::tcp::{Connection, Phase};
 use super::{CallResult, Kernel, emit, fail};
-use crate::packet::{SegmentKind, address_after, is_end_of_tool};
-use crate::{Conditions, Hits, Nanoseconds, Output, Packet, Usage, node_at};
+use crate::packet::{SegmentKind, is_end_of_tool};
+use crate::{Conditions, Hits, Nanoseconds, Output, Packet, Usage};
 use libc::*;
+use schism_linux_types::address_after;
+use schism_linux_types::node_at;
 use std::net::IpAddr;
 
 #[derive(Default)]

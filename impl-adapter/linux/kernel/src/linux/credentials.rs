@@ -3,10 +3,10 @@
 //! They belong to the process, and not to each thread: libc and Go repeat each change in all threads.
 
 use super::{CallResult, Kernel, fail};
-use crate::User;
 use libc::{EINVAL, EPERM};
 use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Errno, Pointer};
+use schism_linux_types::User;
 use std::rc::Rc;
 
 /// The id of the user and of its group outside of containers. Some servers refuse to run as root.

@@ -124,7 +124,7 @@ impl Files {
             accounts: accounts::Accounts::default(),
             containers: containers::Containers::default(),
             volumes: volumes::Volumes::default(),
-            folder: LocalFolder::new(crate::FOLDER.into()),
+            folder: LocalFolder::new(schism_linux_types::FOLDER.into()),
             faults: DiskFaults::default(),
             attributes: Attributes::default(),
             locks: Vec::new(),
@@ -157,7 +157,7 @@ impl Files {
     fn is_on_disk(&self, path: &[u8]) -> bool {
         match self.containers.view_for(path) {
             Some(view) => view.is_on_disk(path) && !path.starts_with(open::MEMORY_FILE),
-            None => paths::below(path, crate::FOLDER.as_bytes()).is_some(),
+            None => paths::below(path, schism_linux_types::FOLDER.as_bytes()).is_some(),
         }
     }
 

@@ -117,7 +117,7 @@ impl Kernel {
 
     /// Lets the loaded program call this function at the first event.
     pub(super) fn start_guest(&mut self, main: u64) {
-        self.adopt_first_process(Path::new(crate::FOLDER));
+        self.adopt_first_process(Path::new(schism_linux_types::FOLDER));
         self.guest.main = Some(main);
         self.deliver_message(self.environment().join(&0));
     }

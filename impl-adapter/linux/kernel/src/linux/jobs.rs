@@ -39,7 +39,7 @@ impl Kernel {
             return self.give_up("cannot prepare the files of its container".to_owned());
         };
         let container = index.map(|index| self.files.containers.get(index));
-        let directory = container.as_ref().map_or(crate::FOLDER, |it| &it.directory);
+        let directory = container.as_ref().map_or(schism_linux_types::FOLDER, |it| &it.directory);
         let directory = Path::new("/").join(directory);
         if let JobKind::Test(seed) = job.kind
             && self.boot.has(KernelBehaviour::DistinctStreams)

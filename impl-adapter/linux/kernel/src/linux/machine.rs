@@ -11,7 +11,8 @@ use super::instance::{
 use super::lives::{self, Lead, Processes, Record};
 use super::recording::{Recording, outline};
 use super::{affinity, comparison, guest};
-use crate::{Alias, Boot, Clocks, Command, Ending, Input, Nanoseconds, Output, Step};
+use crate::{Boot, Clocks, Command, Ending, Input, Nanoseconds, Output, Step};
+use schism_linux_types::Alias;
 use std::io::{self, ErrorKind};
 
 /// A longer record ends here. Its life is then not repeated to interrupt a loop.

@@ -2,10 +2,10 @@
 
 use super::{CallResult, Kernel, fail};
 use crate::ports::port_owner;
-use crate::{GATEWAY, address_of, node_at};
 use libc::{AF_INET, AF_INET6, AF_UNSPEC};
 use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Errno, Pointer, from_bytes};
+use schism_linux_types::{GATEWAY, address_of, node_at};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 /// The `sockaddr_in` or `sockaddr_in6` for a socket of this family.

@@ -14,11 +14,12 @@ use super::threads::Wait;
 use super::{CallResult, Kernel, NEVER, Random, emit, fail};
 use crate::packet::{Header, SegmentKind, Tag};
 use crate::ports;
-use crate::{Boot, Nanoseconds, Output, Packet, address_of, node_at};
+use crate::{Boot, Nanoseconds, Output, Packet};
 use interfaces::is_group;
 use name_server::SlowQuery;
 use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::Errno;
+use schism_linux_types::{address_of, node_at};
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::Range;
@@ -157,8 +158,8 @@ impl Kernel {
         }
         let group = receivers().filter(|(_, it)| it.local == newest.local && shares_port(it));
         let group: Vec<ObjectId> = group.map(|(id, _)| id).collect();
-        let sender =
-            u64::from(crate::node_at(from.ip()).unwrap_or(0)) << 16 | u64::from(from.port());
+        let sender = u64::from(schism_linux_types::node_at(from.ip()).unwrap_or(0)) << 16
+            | u64::from(from.port());
         let mut hash = super::Random(super::Random(self.boot.seed ^ sender).next());
         Some(group[hash.below(group.len() as u64) as usize])
     }

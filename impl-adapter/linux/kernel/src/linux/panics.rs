@@ -56,7 +56,8 @@ pub(super) fn report(error: &io::Error) {
 mod tests {
     use super::*;
     use crate::packet::{Header, SegmentKind};
-    use crate::{Boot, Clocks, Command, FOLDER, Input, Machine, Output, Packet, address_of};
+    use crate::{Boot, Clocks, Command, Input, Machine, Output, Packet};
+    use schism_linux_types::{FOLDER, address_of};
 
     #[test]
     fn a_broken_invariant_of_the_kernel_reaches_the_test() {

@@ -95,7 +95,7 @@ impl Kernel {
                 &Executable::parse(file.try_clone().ok()?.into(), Rc::clone(source)).ok()?,
             ))
         };
-        if source.path.starts_with(crate::FOLDER) || region.own_file.is_some() {
+        if source.path.starts_with(schism_linux_types::FOLDER) || region.own_file.is_some() {
             return search().map(Rc::from);
         }
         if let Some(known) = self.random_places.0.get(&source.number) {

@@ -429,7 +429,7 @@ impl Kernel {
         let address = self.network.address;
         let socket = self.descriptors.socket(id)?;
         socket.local = socket.requested;
-        if crate::node_at(socket.local.ip()).is_some() {
+        if schism_linux_types::node_at(socket.local.ip()).is_some() {
             // The node may have moved.
             socket.local.set_ip(address);
         }

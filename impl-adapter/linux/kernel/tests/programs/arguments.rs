@@ -1,7 +1,8 @@
 //! Runs the parts of `arguments.c`, and compares them with Linux.
 
 use super::{assert_as_in_linux, compile, finish};
-use schism_linux_kernel::{Boot, Command, FOLDER, Machine};
+use schism_linux_kernel::{Boot, Command, Machine};
+use schism_linux_types::FOLDER;
 
 #[test]
 fn invalid_arguments_limits_settings_splice_and_openat2_behave_as_in_linux() {

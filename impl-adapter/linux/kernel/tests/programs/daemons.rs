@@ -1,7 +1,8 @@
 //! Tests the accounts and directories that packaged daemons expect.
 
 use super::{Run, finish, shell};
-use schism_linux_kernel::{Boot, Command, FOLDER, Machine};
+use schism_linux_kernel::{Boot, Command, Machine};
+use schism_linux_types::FOLDER;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;

@@ -1,7 +1,8 @@
 //! Compares what a client sees when its server disappears: in two machines, and in two network namespaces of Linux.
 
 use super::compile;
-use schism_linux_kernel::{Boot, Clocks, Command, FOLDER, Input, Machine, Nanoseconds, Output};
+use schism_linux_kernel::{Boot, Clocks, Command, Input, Machine, Nanoseconds, Output};
+use schism_linux_types::FOLDER;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Stdio;

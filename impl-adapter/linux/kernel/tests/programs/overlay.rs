@@ -1,9 +1,8 @@
 //! Tests the overlay in which a machine changes the files of the real one.
 
 use super::{Run, compile, finish};
-use schism_linux_kernel::{
-    Boot, Clocks, Command, FOLDER, Input, Job, JobKind, JobRoot, Machine, Output, Survivors,
-};
+use schism_linux_kernel::{Boot, Clocks, Command, Input, Job, JobKind, Machine, Output, Survivors};
+use schism_linux_types::{FOLDER, JobRoot};
 use std::fs;
 use std::path::Path;
 use tempfile::TempDir;

@@ -2,8 +2,9 @@
 
 use super::{Run, compile, finish, shell};
 use schism_linux_kernel::{
-    Boot, Command, Ending, FOLDER, Limits, Machine, exhausts_computer, find_difference,
+    Boot, Command, Ending, Limits, Machine, exhausts_computer, find_difference,
 };
+use schism_linux_types::FOLDER;
 use std::cell::Cell;
 use std::io::Write;
 

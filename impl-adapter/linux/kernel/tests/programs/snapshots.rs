@@ -1,7 +1,8 @@
 //! Compares machines that start from a snapshot with those that start cold.
 
 use super::{children, compile};
-use schism_linux_kernel::{Boot, Clocks, Command, FOLDER, Input, Machine, Output, guest};
+use schism_linux_kernel::{Boot, Clocks, Command, Input, Machine, Output, guest};
+use schism_linux_types::FOLDER;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;

@@ -1,7 +1,8 @@
 //! Decides which calls meet the active faults, and remembers which faults were met.
 
-use crate::{CallError, CallFault, FileFilter};
+use crate::{CallFault, FileFilter};
 use libc::c_int;
+use schism_files_core::CallError;
 use std::collections::BTreeSet;
 use std::mem::discriminant;
 use std::path::PathBuf;

@@ -8,9 +8,10 @@ use super::{FIRST, Recorded};
 use crate::linux::clock::Clock;
 use crate::linux::descriptors::ObjectId;
 use crate::linux::{CallResult, Kernel, emit, fail};
-use crate::{FileEffect, ImageFile, JobRoot, Output, SharedUseKind};
+use crate::{FileEffect, Output};
 use rustix::fs::{AtFlags, CWD};
 use schism_files_core::{ContainerMark, Operation, Ownership, ROOT};
+use schism_linux_types::{ImageFile, JobRoot, SharedUseKind};
 use std::fs;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
@@ -34,7 +35,7 @@ impl Kernel {
             self.replace_version(version)?;
             if matches!(root, JobRoot::Machine) {
                 // The job starts there.
-                self.adopt_path(crate::FOLDER.as_bytes())?;
+                self.adopt_path(schism_linux_types::FOLDER.as_bytes())?;
             }
         }
         let folder = self.boot.folder.as_os_str().as_bytes();

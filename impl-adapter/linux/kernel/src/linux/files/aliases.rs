@@ -1,7 +1,8 @@
 //! Finds the real files behind each [`Alias`].
 
 use super::paths::{as_path, below};
-use crate::{Alias, Boot};
+use crate::Boot;
+use schism_linux_types::Alias;
 use std::os::unix::ffi::OsStringExt;
 
 #[derive(Default)]

@@ -6,11 +6,12 @@
 
 use super::aliases::is_output;
 use super::paths::{BASE, Location, as_path, below, parent};
+use crate::Output;
 use crate::linux::clock::Timespec;
 use crate::linux::used_files::FileUse;
 use crate::linux::{CallResult, Kernel, emit, fail};
-use crate::{
-    Base, Container, ImageFile, ImageRoot, Listing, Mount, Output, SharedUse, SharedUseKind,
+use schism_linux_types::{
+    Base, Container, ImageFile, ImageRoot, Listing, Mount, SharedUse, SharedUseKind,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
@@ -154,7 +155,8 @@ impl Containers {
     /// The container that decides about a path of the running process. The machine's own folders are the same for all.
     pub(super) fn index_for(&self, path: &[u8]) -> Option<usize> {
         self.current.filter(|_| {
-            below(path, BASE).is_none() || below(path, crate::FOLDER.as_bytes()).is_some()
+            below(path, BASE).is_none()
+                || below(path, schism_linux_types::FOLDER.as_bytes()).is_some()
         })
     }
 

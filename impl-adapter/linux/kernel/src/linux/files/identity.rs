@@ -4,12 +4,12 @@
 use super::attributes::Status;
 use super::containers::BaseFile;
 use super::paths::as_path;
-use crate::ImageFile;
 use crate::linux::address_space::{Region, Source};
 use crate::linux::descriptors::OpenFlags;
 use crate::linux::{CallResult, Kernel, unsupported};
 use rustix::fs::{CWD, FileType, Mode, OFlags, SeekFrom};
 use schism_linux_trap::Backing;
+use schism_linux_types::ImageFile;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::os::fd::AsFd;

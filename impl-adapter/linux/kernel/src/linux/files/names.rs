@@ -8,7 +8,6 @@ use super::paths::{
 };
 use super::special::Special;
 use super::{FIRST, Files, Recorded, SECOND};
-use crate::SharedUseKind;
 use crate::linux::clock::Clock;
 use crate::linux::descriptors::{Descriptor, ObjectId};
 use crate::linux::used_files::FileUse;
@@ -18,6 +17,7 @@ use libc::{DT_DIR, EBUSY, EINVAL, ENOENT, ENOTDIR, EXDEV};
 use rustix::fs::{CWD, FileType, Mode, RenameFlags, Stat};
 use schism_files_core::Operation;
 use schism_linux_trap::{Pointer, bytes_of};
+use schism_linux_types::SharedUseKind;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::PathBuf;
 

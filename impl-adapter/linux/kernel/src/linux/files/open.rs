@@ -7,7 +7,6 @@ use super::paths::{Entry, Follow, Location, Place, WORKING_DIRECTORY, as_path, p
 use super::restrictions::Restrictions;
 use super::special::Special;
 use super::{FIRST, Recorded, memory_file};
-use crate::SharedUseKind;
 use crate::linux::address_space::Source;
 use crate::linux::arguments::{Buffer, Buffers};
 use crate::linux::descriptors::{Body, Descriptor, ObjectId, OpenFlags};
@@ -15,6 +14,7 @@ use crate::linux::{CallResult, Kernel, fail, unsupported};
 use libc::{EACCES, EEXIST, EISDIR, ENOENT, ENOTDIR};
 use rustix::fs::{FileType, Mode, OFlags};
 use schism_linux_trap::Pointer;
+use schism_linux_types::SharedUseKind;
 use std::fs::File;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;

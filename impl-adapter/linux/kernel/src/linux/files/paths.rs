@@ -190,7 +190,7 @@ impl Paths {
         self.mounts[0].create()?;
         if boot.container.is_some() {
             // The disk has the whole root of the container.
-            self.mounts[0].real.extend(crate::FOLDER.as_bytes());
+            self.mounts[0].real.extend(schism_linux_types::FOLDER.as_bytes());
         }
         Ok(boot.folder.join("data"))
     }

@@ -5,7 +5,7 @@ use libc::{IFF_BROADCAST, IFF_LOOPBACK, IFF_LOWER_UP, IFF_MULTICAST, IFF_RUNNING
 use schism_linux_trap::{Pointer, bytes_of, from_bytes, plain_struct};
 use std::net::{IpAddr, Ipv4Addr};
 
-pub(crate) use crate::GATEWAY;
+pub(crate) use schism_linux_types::GATEWAY;
 
 /// The commands of <linux/wireless.h>.
 const WIRELESS_COMMANDS: std::ops::RangeInclusive<u64> = 0x8b00..=0x8bff;

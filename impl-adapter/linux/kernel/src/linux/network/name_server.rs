@@ -2,8 +2,9 @@
 //! of any libc, Go's and Java's. So all of them meet the faults of lookups.
 
 use crate::linux::{Kernel, NEVER, report_hidden};
-use crate::{Nanoseconds, Packet, node_at};
+use crate::{Nanoseconds, Packet};
 use schism_base::kernel_version::KernelBehaviour;
+use schism_linux_types::node_at;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// The address in `/etc/resolv.conf`. Any other one outside of the nodes answers, too.

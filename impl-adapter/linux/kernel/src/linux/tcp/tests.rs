@@ -3,7 +3,8 @@
 use super::acknowledgements::AckPolicy;
 use super::{CLOSED, Connection, Keepalive, Phase, READ_CLOSED, READABLE, Settings, WRITABLE};
 use crate::linux::{MILLISECOND, NEVER, Random, SECOND};
-use crate::{Nanoseconds, Packet, address_of};
+use crate::{Nanoseconds, Packet};
+use schism_linux_types::address_of;
 
 const BUFFER: usize = 8_000;
 const CLIENT: usize = 0;

@@ -31,7 +31,8 @@ impl Alias {
     }
 
     /// That path and those of its parents, each with the real one.
-    pub(crate) fn levels(&self) -> Vec<(String, PathBuf)> {
+    #[must_use]
+    pub fn levels(&self) -> Vec<(String, PathBuf)> {
         let path = PathBuf::from(self.path());
         let real = self.real.ancestors().chain(std::iter::repeat(Path::new("/")));
         let levels = path.ancestors().zip(real).take(ENDING.split('/').count() + 1);

@@ -71,20 +71,20 @@ pub enum Base {
     Host(PathBuf),
 }
 
-/// The container in which a [`Job`](crate::Job) runs.
+/// The container in which a job runs.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 pub enum JobRoot {
     /// None: it sees the files of the real machine.
     #[default]
     Machine,
-    /// [`Boot::container`](crate::Boot::container), if there is one.
+    /// The node's own container, if there is one.
     Node,
     /// Another one, whose files end with the life of the node.
     Other(Box<Container>),
 }
 
-/// A use of a volume that several containers mount. The uses show whether it must be one of
-/// [`Boot::shared_sources`](crate::Boot::shared_sources).
+/// A use of a volume that several containers mount. The uses show whether it must pass changes from one container
+/// to the others.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct SharedUse {
     /// [`Mount::shared_as`], and then the path within the mount.

@@ -125,7 +125,10 @@ impl ImageRoot {
     }
 
     /// The file at the end of these names, without following a link. `look_up` searches the directory with a number.
-    pub(crate) fn walk<'a>(
+    ///
+    /// # Errors
+    /// The error of `look_up`.
+    pub fn walk<'a>(
         names: impl Iterator<Item = &'a [u8]>,
         mut look_up: impl FnMut(u64, &[u8]) -> io::Result<Option<ImageFile>>,
     ) -> io::Result<Option<ImageFile>> {

@@ -1,8 +1,8 @@
-//! The further addresses at which programs reach containers. Socket calls translate them, so packets carry only the
-//! usual addresses of nodes.
+//! The addresses of nodes, and the further addresses at which programs reach containers. Socket calls translate the
+//! further ones, so packets carry only the usual addresses.
 
 use serde::{Deserialize, Serialize};
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 /// The next hop of the default route. Containers reach published ports there.
 pub const GATEWAY: Ipv4Addr = Ipv4Addr::new(198, 19, 0, 1);
@@ -29,4 +29,24 @@ pub struct PublishedPort {
     pub target: u16,
     /// Whether it is only for UDP. The others serve UDP too, unless such a port has their number.
     pub is_udp: bool,
+}
+
+/// The address of a node, from the range that RFC 2544 reserves for tests.
+#[must_use]
+pub fn address_of(node: u8) -> IpAddr {
+    address_after(node, 0)
+}
+
+/// The address of a node that has moved this number of times.
+#[must_use]
+pub fn address_after(node: u8, moves: u32) -> IpAddr {
+    IpAddr::from([198, 18, moves as u8, node])
+}
+
+/// The node that has or had this address.
+#[must_use]
+pub fn node_at(address: IpAddr) -> Option<u8> {
+    let IpAddr::V4(address) = address else { return None };
+    let [198, 18, _, node @ 1..=254] = address.octets() else { return None };
+    Some(node)
 }

@@ -1,0 +1,51 @@
+//! Reads facts and plain text from the output of a program.
+
+use schism_reference::fact::{Field, ReportedFact};
+use serde_json::Value;
+
+fn to_text(value: Value) -> String {
+    match value {
+        Value::String(text) => text,
+        other => other.to_string(),
+    }
+}
+
+/// The fact that an object with these members stands for. `text` is the object as JSON.
+///
+/// # Errors
+/// The object is no valid fact. The error has the reason and `text`.
+pub fn fact_of_object(
+    mut members: Vec<(String, Value)>,
+    text: String,
+    is_logged: bool,
+) -> Result<ReportedFact, (&'static str, String)> {
+    let name = members
+        .iter()
+        .position(|(key, _)| key.eq_ignore_ascii_case("fact"))
+        .map(|index| members.remove(index).1);
+    let Some(Value::String(name)) = name else {
+        return Err(("`fact` must be its name", text));
+    };
+    // The parser has rounded it, so different digests could look equal.
+    let is_rounded =
+        |value: &Value| value.is_f64() && value.as_f64().is_some_and(|it| it.abs() > 9e15);
+    if members.iter().any(|(key, value)| key.eq_ignore_ascii_case("digest") && is_rounded(value)) {
+        return Err(("a `digest` of more than 64 bits must be a text", text));
+    }
+    let field = |value| match value {
+        Value::Null => Field::Null,
+        Value::Array(items) => Field::List(items.into_iter().map(to_text).collect()),
+        other => Field::Text(to_text(other)),
+    };
+    let fields = members.into_iter().map(|(key, value)| (key, field(value))).collect();
+    Ok(ReportedFact { name, fields, text, is_logged })
+}
+
+/// Removes the escape sequences of terminals.
+#[must_use]
+pub fn without_colours(line: &str) -> String {
+    let mut parts = line.split('\x1b');
+    let first = parts.next();
+    let rest = parts.filter_map(|part| part.split_once(char::is_alphabetic)).map(|(_, text)| text);
+    first.into_iter().chain(rest).collect()
+}
