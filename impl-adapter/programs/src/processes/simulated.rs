@@ -102,30 +102,15 @@ impl Simulated {
         self.paths.get_or_init(|| {
             let mut source = self.system.source.clone();
             let current = std::env::current_dir().unwrap_or_else(|_| "/".into());
-            let mut directory = current.to_string_lossy().into_owned();
-            let mut aliases = Vec::new();
-            if !self.kernel.has(KernelBehaviour::PathFirst) {
-                source.put_path_last();
-            }
             if !self.kernel.has(KernelBehaviour::PlainCommands) {
                 source.remove_plain_commands();
             }
-            if !self.system.uses_role_facts(self.kernel) {
-                source.remove_role_facts();
-            }
-            if self.kernel.has(KernelBehaviour::FixedPaths) {
-                aliases = source.use_aliases();
-                let alias = Alias::new("current", &current);
-                directory = alias.path();
-                aliases.push(alias);
-            }
+            let mut aliases = source.use_aliases();
+            let alias = Alias::new("current", &current);
+            let directory = alias.path();
+            aliases.push(alias);
             let own = Topology::from_source(&source).ok().and_then(|system| system.path);
-            MachinePaths {
-                source,
-                directory,
-                programs: search_path(&self.system, own, self.kernel),
-                aliases,
-            }
+            MachinePaths { source, directory, programs: search_path(&self.system, own), aliases }
         })
     }
 
@@ -135,33 +120,25 @@ impl Simulated {
         let variables = [("PATH", &*paths.programs), ("HOME", "/schism/tmp"), ("USER", "schism")];
         let mut environment =
             Vec::from(variables.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        // Failures of the first version depend on the size of the environment.
-        let sdk_library =
-            self.kernel.has(KernelBehaviour::Assertions).then(|| SDK_LIBRARY.to_vec());
-        if let Some(folder) = Path::new(ASSERTION_FILE).parent().filter(|_| sdk_library.is_some()) {
+        if let Some(folder) = Path::new(ASSERTION_FILE).parent() {
             let variables = assertion_variables(folder).into_iter();
             environment.extend(
                 variables.map(|(name, value)| (name.to_owned(), value.display().to_string())),
             );
         }
-        if self.kernel.has(KernelBehaviour::QuietPeriods)
-            && (self.system.tests().is_some() || !self.system.containers().is_empty())
-        {
+        if self.system.tests().is_some() || !self.system.containers().is_empty() {
             let program = schism_linux_kernel::STOP_FAULTS_PROGRAM;
             environment.push(("ANTITHESIS_STOP_FAULTS".to_owned(), program.to_owned()));
         }
         Boot {
             environment,
-            sdk_library,
-            names: self.system.host_names(self.system.nodes, None, self.kernel),
-            addresses: self.system.addresses(None, self.kernel),
-            date: *self.date.get_or_init(|| self.system.start_date(self.kernel)),
-            private_folders: Boot::usual_private_folders(
-                self.kernel.has(KernelBehaviour::OwnRunDirectory),
-            ),
+            sdk_library: Some(SDK_LIBRARY.to_vec()),
+            names: self.system.host_names(self.system.nodes, None),
+            addresses: self.system.addresses(None),
+            date: *self.date.get_or_init(|| self.system.start_date()),
+            private_folders: Boot::usual_private_folders(true),
             // In real time, nodes would share these files.
-            has_overlay: self.kernel.has(KernelBehaviour::HostOverlay)
-                && self.system.time == Some(TimeKind::Virtual),
+            has_overlay: self.system.time == Some(TimeKind::Virtual),
             shares_loopback: self.system.network == NetworkKind::Proxy,
             limits: Limits { busy: BUSY_MAX.as_nanos() as u64, ..Limits::default() },
             version: Some(self.kernel.to_byte()),
@@ -174,8 +151,8 @@ impl Simulated {
     fn boot_of_node(&self, own: Option<&RoleContainer>, io: &Io<Server>) -> Boot {
         let host_name = own.and_then(|own| own.host_name.clone());
         let host_name = host_name.or_else(|| Some(self.system.name_of(io.id())));
-        let names = self.system.host_names(io.peers().len() as u32 + 1, Some(io.id()), self.kernel);
-        let addresses = self.system.addresses(Some(io.id()), self.kernel);
+        let names = self.system.host_names(io.peers().len() as u32 + 1, Some(io.id()));
+        let addresses = self.system.addresses(Some(io.id()));
         let container = own.map(|own| own.container.clone());
         let probes = self.code.probed_file().filter(|_| io.host.options.has_probes);
         Boot { host_name, names, addresses, container, probes, ..self.boot() }
@@ -214,7 +191,7 @@ fn to_root(own: Option<&RoleContainer>) -> JobRoot {
 /// The value of `PATH` on the machines. It has a folder of the user's `PATH` only if a word of the target file
 /// leads there, so that a run does not depend on the shell from which it was started. `own` is the file's
 /// `path`, as the machines see it.
-fn search_path(system: &Topology, own: Option<String>, kernel: KernelVersion) -> String {
+fn search_path(system: &Topology, own: Option<String>) -> String {
     let extend = |own: Option<String>| {
         own.map_or(STANDARD_PATH.into(), |own| format!("{STANDARD_PATH}:{own}"))
     };
@@ -222,9 +199,7 @@ fn search_path(system: &Topology, own: Option<String>, kernel: KernelVersion) ->
     // If `path` comes first, the commands have it among their variables.
     let users = schism::internal::env_var("PATH").unwrap_or_default();
     let whole = system.path.as_ref().map_or(users.clone(), |own| format!("{users}:{own}"));
-    let names = system.possible_programs().into_iter();
-    let names = names.filter(|(_, is_first)| !is_first || !kernel.has(KernelBehaviour::PathFirst));
-    let needed = names.filter_map(|(name, _)| {
+    let needed = system.possible_programs().into_iter().filter_map(|name| {
         let program = find_program(name, &whole)?;
         let usual = find_program(name, &standard).and_then(|usual| usual.canonicalize().ok());
         (program.canonicalize().ok() != usual).then_some(program)
@@ -269,14 +244,12 @@ impl SimulatedProcesses {
             shared_volumes: Mutex::default(),
             serving: Mutex::default(),
         };
-        let earlier = KernelVersion::all().filter(|it| *it != KernelVersion::LATEST);
-        let kernels = KernelVersion::all().chain(earlier.map(KernelVersion::corrected));
-        let versions = kernels.map(version).map(Arc::new).collect();
+        let versions = KernelVersion::all().map(version).map(Arc::new).collect();
         SimulatedProcesses { system, code, versions }
     }
 
     fn version_of(&self, schedule: &Schedule<AnyOp>) -> &Arc<Simulated> {
-        self.versions.iter().find(|it| it.kernel == schedule.kernel()).expect("it has all versions")
+        &self.versions[usize::from(schedule.kernel().number()) - 1]
     }
 }
 

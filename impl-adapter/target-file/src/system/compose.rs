@@ -322,8 +322,8 @@ impl Service<'_> {
         self.set_list("publish", published);
     }
 
-    /// `depends-on` decides when the role starts. `after` gives the numbers of the nodes, the machine of a job, and the
-    /// order of starts on older kernels, which could not wait for the mere start of a role with a health check.
+    /// `depends-on` decides when the role starts. `after` gives the numbers of the nodes and the machine of a job. Saved
+    /// failures depend on those numbers, so it omits a role with a health check if only its start is awaited.
     fn translate_dependencies(&mut self) {
         let (mut after, mut conditions) = (Vec::new(), Table::new());
         let (keys, project) = (self.keys, self.project);

@@ -2,9 +2,8 @@
 //! by which the facts of members are judged.
 
 use super::errors::KeyErrors;
-use super::{NodeSpec, RoleKeys, Source, SystemKeys, Topology, invalid};
+use super::{NodeSpec, RoleKeys, SystemKeys, Topology, invalid};
 use regex::Regex;
-use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
 use schism_core::schedule::{nearest_word, parse_duration};
 use schism_linux_node::{fact_of_object, without_colours};
 use schism_properties::judge::membership::{Membership, MembershipBounds};
@@ -224,13 +223,6 @@ impl RoleKeys {
     }
 }
 
-impl Source {
-    /// Lets the operator know no roles from patterns, as old saved failures need it.
-    pub fn remove_role_facts(&mut self) {
-        self.role_keys_mut().for_each(|keys| _ = keys.facts.remove("elected"));
-    }
-}
-
 impl NodeSpec {
     /// Why a cluster that has formed may show no leader.
     pub const fn missing_leader(&self) -> &'static str {
@@ -242,12 +234,6 @@ impl NodeSpec {
         }
     }
 
-    /// Whether the file cannot work without the roles from facts.
-    fn needs_role_facts(&self) -> bool {
-        let keys = &self.source.keys;
-        keys.leads_by_facts() || keys.requests == "leader" && !self.can_ask_for_leader()
-    }
-
     /// Whether facts may say which leader a node follows.
     pub fn has_follower_facts(&self) -> bool {
         self.source.keys.leads_by_facts() || self.facts.has("follows", "<leader>")
@@ -255,14 +241,6 @@ impl NodeSpec {
 }
 
 impl Topology {
-    /// Whether facts may replace the questions for the leader. Old saved failures depend on the times of those. But the
-    /// patterns also decide which roles form a group.
-    pub fn uses_role_facts(&self, kernel: KernelVersion) -> bool {
-        kernel.has(KernelBehaviour::Facts)
-            || self.groups.len() > 1
-            || self.specs().any(NodeSpec::needs_role_facts)
-    }
-
     /// Adds each source of facts to the account of a run.
     pub fn count_patterns(&self, matched: &MatchedPatterns, remarks: &mut Remarks) {
         let (account, has_facts) = (&mut remarks.account, !remarks.fact_lines.is_empty());

@@ -2,7 +2,6 @@
 
 use super::errors::KeyErrors;
 use super::{NodeSpec, RoleKeys, Topology, invalid};
-use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
 use schism_core::schedule::parse_duration;
 use std::time::Duration;
 
@@ -34,9 +33,8 @@ impl RestartPolicy {
 
 impl NodeSpec {
     /// Whether it can be a one-shot service: a container that serves nothing, and stays stopped after an exit with 0.
-    pub fn may_complete(&self, kernel: KernelVersion) -> bool {
-        kernel.has(KernelBehaviour::DockerRules)
-            && self.source.keys.scope.has_image
+    pub fn may_complete(&self) -> bool {
+        self.source.keys.scope.has_image
             && !self.has_port()
             && self.health.is_none()
             && self.ready.is_none()

@@ -6,7 +6,6 @@ use super::{Role, RoleKeys, Topology, did_you_mean, invalid};
 use crate::sources::read_text;
 use crate::template::{Template, is_assignment};
 use schism::{Error, Nemesis, Schedule};
-use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
 use schism_core::fault::{Fault, FaultKind, TO_THE_END, TestKind, is_version_change};
 use schism_core::schedule::Action;
 use schism_search::generate::whole_system::SystemParts;
@@ -100,13 +99,9 @@ impl Topology {
         !self.has_client() && self.tests().is_none() && self.has_services()
     }
 
-    fn has_services(&self) -> bool {
+    /// Whether any role has a health check or an image.
+    pub fn has_services(&self) -> bool {
         self.specs().any(|part| part.health.is_some() || part.source.keys.scope.has_image)
-    }
-
-    /// Whether a system without clients must keep running for a while before its health checks.
-    pub fn has_late_exit_watch(&self, kernel: KernelVersion) -> bool {
-        self.is_smoke_test() || (self.has_services() && kernel.has(KernelBehaviour::DockerRules))
     }
 
     /// The names of the test commands.

@@ -15,7 +15,7 @@ pub(super) enum FirstFolders {
     /// All but those of the system's packages, so that `PATH` can choose another version of a server.
     #[default]
     Own,
-    /// Old saved failures depend on this.
+    /// For old target files.
     None,
 }
 
@@ -107,20 +107,21 @@ impl Topology {
         join_path(self.first_path.as_ref(), self.path.as_ref())
     }
 
-    /// The words of all commands and `#!` lines that could name a program in `PATH`, each with whether a folder
-    /// before `PATH` has it.
-    pub fn possible_programs(&self) -> Vec<(&str, bool)> {
-        let has =
-            |path: Option<&String>, name| path.and_then(|it| find_program(name, it)).is_some();
+    /// The words of all commands and `#!` lines that could name a program in `PATH`, and in no folder before it.
+    pub fn possible_programs(&self) -> Vec<&str> {
+        let has = |path: Option<&String>, name: &str| {
+            path.and_then(|it| find_program(name, it)).is_some()
+        };
         let mut names = Vec::new();
         for part in self.specs() {
             let own = part.host_commands().flat_map(Template::names);
-            names.extend(own.map(|name| (name, has(part.first_path.as_ref(), name))));
+            names.extend(own.filter(|name| !has(part.first_path.as_ref(), name)));
         }
         let test_path = self.test_path();
         let interpreters = self.tests().into_iter().flat_map(|tests| &tests.interpreters);
-        names.extend(interpreters.map(|name| (&**name, has(test_path.as_ref(), name))));
-        names.retain(|(name, _)| !name.contains('/'));
+        names
+            .extend(interpreters.map(String::as_str).filter(|name| !has(test_path.as_ref(), name)));
+        names.retain(|name| !name.contains('/'));
         names
     }
 

@@ -5,7 +5,6 @@ use super::errors::KeyErrors;
 use super::keys::SystemKeys;
 use super::{Topology, invalid};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
 use schism_linux_kernel::{ImageFile, ImageRoot, START_DATE};
 use std::collections::{BTreeSet, VecDeque};
 use std::fs;
@@ -155,9 +154,9 @@ impl Topology {
     }
 
     /// The seconds since 1970 at the start of a run; `None` for the usual date.
-    pub fn start_date(&self, kernel: KernelVersion) -> Option<u64> {
+    pub fn start_date(&self) -> Option<u64> {
         let written = self.source.keys.date().ok().flatten();
-        if written.is_some() || !kernel.has(KernelBehaviour::CertificateDates) {
+        if written.is_some() {
             return written;
         }
         let images = BTreeSet::from_iter(self.containers().into_iter().map(|it| &it.image.root));

@@ -5,7 +5,6 @@ use super::health_monitor::{HealthMonitor, MONITOR_POLL};
 use super::hosted_roles::HostedRole;
 use super::{Hosts, ProcessCluster};
 use crate::processes::system::{Condition, Role};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::quiesce::run_for;
 use schism_search::any_node::AnyNode;
@@ -33,13 +32,13 @@ where
 {
     /// Whether a role has a key that needs this kind of start.
     pub(super) fn starts_concurrently(&self) -> bool {
-        let is_current = self.hosts.kernel().has(KernelBehaviour::DockerRules);
         self.roles.iter().any(|role| {
             let spec = &role.spec;
             let is_repeated = role.is_job() && spec.restart.is_some();
             spec.is_attached()
                 || self.health_timing(spec).is_some()
-                || (is_current && (spec.has_dependencies() || is_repeated))
+                || spec.has_dependencies()
+                || is_repeated
         })
     }
 

@@ -6,7 +6,6 @@ use schism::history::{History, Outcome};
 use schism::spec::access::{Hinted, RegisterAccess};
 use schism::verdict::Violation;
 use schism::{NodeId, Trace};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::quiesce::run_for;
 use schism_real_time::runner::state::NodeState;
@@ -53,11 +52,10 @@ where
         let rules = Rules {
             allows_stale_reads: (self.workload.allows_stale_reads)(&self.system)
                 || self.asks_judge(),
-            repeats_recurring_reads: self.hosts.kernel().has(KernelBehaviour::RecurringAnswers),
             ..Rules::new(self.state.timing.settle, &self.state.claim)
         };
         match H::IS_SIMULATED {
-            true => rules.in_virtual_time(!self.hosts.kernel().has(KernelBehaviour::Overtime)),
+            true => rules.in_virtual_time(false),
             false => rules,
         }
     }
@@ -141,7 +139,7 @@ where
 {
     /// Whether the final reads go on until a judge accepts them.
     fn asks_judge(&self) -> bool {
-        self.system.judge.is_some() && self.hosts.kernel().has(KernelBehaviour::LagWaits)
+        self.system.judge.is_some()
     }
 
     /// Compares the digests and the member lists of the nodes, and reads what the writers have written.

@@ -7,7 +7,6 @@ use super::{Hosts, ProcessCluster, READY_POLL, listens};
 use crate::processes::command_result::within_time_limit;
 use schism::NodeId;
 use schism::verdict::NOT_HEALTHY;
-use schism_base::kernel_version::KernelBehaviour;
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::quiesce::run_for;
 use schism_real_time::runner::state::{Clause, NodeState};
@@ -103,7 +102,7 @@ where
 
     /// In a smoke test, an open port is the only evidence that a service without a check works.
     async fn count_open_ports(&mut self) {
-        if !self.system.is_smoke_test() || !self.hosts.kernel().has(KernelBehaviour::DockerRules) {
+        if !self.system.is_smoke_test() {
             return;
         }
         for node in Vec::from_iter(self.present()) {

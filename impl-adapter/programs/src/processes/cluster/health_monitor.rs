@@ -8,7 +8,6 @@ use crate::processes::command_result::describe_command;
 use crate::processes::operator_protocol::Place;
 use crate::processes::system::{HealthTiming, NodeSpec, Role};
 use schism::NodeId;
-use schism_base::kernel_version::KernelBehaviour;
 use schism_real_time::runner::backend::Backend;
 use schism_search::any_node::AnyNode;
 use std::time::Duration;
@@ -74,7 +73,7 @@ where
         let own = spec.health_timing;
         match spec.is_attached() {
             true => own.or(Some(HealthTiming::DEFAULT)),
-            false => own.filter(|_| self.hosts.kernel().has(KernelBehaviour::DockerRules)),
+            false => own,
         }
     }
 

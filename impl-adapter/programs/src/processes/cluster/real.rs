@@ -295,7 +295,7 @@ impl RealCluster {
         let addresses: Vec<_> =
             (1..=schedule.nodes).map(|node| links.host(NodeId(node)).into()).collect();
         let hosts = RealHosts {
-            facts: RealFacts::new(&addresses, &system, schedule.kernel()),
+            facts: RealFacts::new(&addresses, &system),
             prepared,
             judge,
             launcher,

@@ -4,7 +4,6 @@
 use crate::processes::system::{FactPatterns, MatchedPatterns, Topology};
 use schism::history::History;
 use schism::{Node, NodeId, Spec, Time};
-use schism_base::kernel_version::KernelVersion;
 use schism_linux_node::FactFile;
 use schism_real_time::runner::state::ClusterState;
 use schism_recording::fact_reader::{FactReader, Leadership, Reading, Record};
@@ -88,14 +87,9 @@ impl Tail {
 }
 
 impl RealFacts {
-    pub(super) fn new(
-        addresses: &[IpAddr],
-        system: &Topology,
-        version: KernelVersion,
-    ) -> RealFacts {
+    pub(super) fn new(addresses: &[IpAddr], system: &Topology) -> RealFacts {
         let mut reader =
-            FactReader::new(addresses.iter().copied().map(Some), &[], Accuracy::Durable)
-                .on_version(version);
+            FactReader::new(addresses.iter().copied().map(Some), &[], Accuracy::Durable);
         for node in (0..addresses.len()).map(NodeId::from_index) {
             reader.set_default_group(node, system.group_of_facts(node));
         }

@@ -325,8 +325,7 @@ where
     /// Tries one node after the other, until each of the workload's setup requests has succeeded.
     pub(super) async fn write_and_read(&mut self, key: u64) -> Result<()> {
         let (began, mut turn, mut connection) = (Instant::now(), 0, None);
-        let own = own_requests(&self.system, key, 1)
-            .filter(|_| self.hosts.kernel().has(KernelBehaviour::OwnSetupRequests));
+        let own = own_requests(&self.system, key, 1);
         let own = own.map(|(write, read)| [write.clone(), read.unwrap_or(write)]);
         let mut own = own.into_iter().flatten().map(ClientOp::BuiltIn);
         for (op, what) in (self.workload.set_up_requests)(&self.system, key) {

@@ -380,7 +380,7 @@ impl SimulatedCluster {
     async fn settle_without_clients(&mut self, idle: Option<Duration>) -> Result<()> {
         self.finish_upgrade_jobs().await?;
         quiesce_without_clients(self).await?;
-        let is_watched = self.system.has_late_exit_watch(self.hosts.kernel);
+        let is_watched = self.system.has_services();
         if let Some(idle) = idle.or(is_watched.then_some(LATE_EXIT_WATCH)) {
             run_for(self, idle).await?;
             self.await_restarts().await?;

@@ -33,7 +33,6 @@ use schism::history::{Moment, Operation};
 use schism::internal::Stopwatch;
 use schism::seed::{Draws, Seed};
 use schism::{ClientId, Event, Io, Node, NodeId, RequestId, Schedule, Time};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_core::campaign::is_cancelled;
 use schism_core::fault::{ActionTraits, OperatorStep, Standing};
 use schism_core::run_options::RunOptions;
@@ -773,8 +772,7 @@ impl Harness<Server> for SystemHarness {
     }
 
     fn is_declined_probe(&self, operation: &Operation<AnySpec>) -> bool {
-        self.system.kernel.has(KernelBehaviour::WideProbes)
-            && self.system.system.operations.as_ref().is_some_and(Patterns::needs_granted_probe)
+        self.system.system.operations.as_ref().is_some_and(Patterns::needs_granted_probe)
             && !<AnySpec as schism::spec::Spec>::is_read(&operation.op)
             && matches!(&operation.outcome, schism::history::Outcome::Ok(it) if it.to_string() == "false")
     }

@@ -211,7 +211,7 @@ impl Server {
             tools: BTreeMap::new(),
             tool_names: BTreeMap::new(),
             author_names: BTreeMap::new(),
-            may_complete: own.may_complete(system.kernel),
+            may_complete: own.may_complete(),
             programs: BTreeSet::new(),
             has_detached: false,
             port: None,
@@ -231,7 +231,7 @@ impl Server {
         io.host.has_logged_facts = own.facts.are_judged();
         let has_plain_role = system.system.has_plain_role(io.id());
         io.host.lacks_plain_role = !has_plain_role;
-        io.host.has_role_facts = own.has_role_facts && system.system.uses_role_facts(system.kernel);
+        io.host.has_role_facts = own.has_role_facts;
         io.host.default_group = system.system.group_of_facts(io.id());
         for (name, members) in system.system.named_groups(io.peers().len() as u32 + 1) {
             io.group(name).set_members(members.iter());

@@ -5,7 +5,6 @@ use crate::system::errors::KeyErrors;
 use crate::system::errors::table_of;
 use crate::system::{NodeSpec, Topology, invalid};
 use schism::NodeId;
-use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
 use schism_linux_kernel::{Addresses, GATEWAY, PublishedPort, node_at};
 use std::net::{IpAddr, Ipv4Addr};
 use std::ops::RangeInclusive;
@@ -112,12 +111,7 @@ impl Topology {
     }
 
     /// The host names that a node knows, or else the machine of the clients, each with the number of its node.
-    pub fn host_names(
-        &self,
-        nodes: u32,
-        viewer: Option<NodeId>,
-        kernel: KernelVersion,
-    ) -> Vec<(String, u8)> {
+    pub fn host_names(&self, nodes: u32, viewer: Option<NodeId>) -> Vec<(String, u8)> {
         let mut names = Vec::new();
         for (number, node) in (1..).zip(self.named_nodes()) {
             names.extend((node.name != node.role).then_some((node.name, number)));
@@ -127,8 +121,7 @@ impl Topology {
             let node = NodeId(number.into());
             let id = self.role_of(node).number_of(node).to_string();
             for alias in self.endpoint_of(number).into_iter().flat_map(|it| &it.aliases) {
-                let is_seen =
-                    self.is_in_scope(viewer, alias) || !kernel.has(KernelBehaviour::DockerRules);
+                let is_seen = self.is_in_scope(viewer, alias);
                 let name = (alias.0.to_lowercase().replace("{id}", &id), number);
                 names.extend((is_seen && !names.contains(&name)).then_some(name));
             }
@@ -147,9 +140,8 @@ impl Topology {
     }
 
     /// The fixed addresses and the published ports, as a node or else the machine of the clients sees them.
-    pub fn addresses(&self, viewer: Option<NodeId>, kernel: KernelVersion) -> Addresses {
-        let is_host = viewer.is_none() && kernel.has(KernelBehaviour::DockerRules);
-        let mut all = Addresses { is_host, ..Addresses::default() };
+    pub fn addresses(&self, viewer: Option<NodeId>) -> Addresses {
+        let mut all = Addresses { is_host: viewer.is_none(), ..Addresses::default() };
         for role in &self.roles {
             let Some(own) = role.spec.container().map(|it| &it.endpoint) else { continue };
             let node = role.host.0 as u8;

@@ -8,7 +8,6 @@ use crate::processes::workload::own_requests;
 use schism::history::Outcome;
 use schism::spec::workload::{AnyWorkload, Op, Ret};
 use schism::{NodeId, Spec};
-use schism_base::kernel_version::KernelBehaviour;
 use tokio::time::{Instant, sleep};
 
 /// While a follower refuses reads, the pause between them is one part in this many of that time.
@@ -42,7 +41,6 @@ impl Observer {
         let key = FIRST_OWN_KEY + u64::from(self.node.0);
         // The write may have no answer if it waits for this very node.
         if self.request(leader, Op::Put(key, value)).await.problem.is_some()
-            && self.kernel.has(KernelBehaviour::OwnSetupRequests)
             && let Some((write, read)) = own_requests(&self.system, key, value)
             && self.request(leader, write).await.problem.is_none()
         {
@@ -57,8 +55,7 @@ impl Observer {
     /// Whether this node gets the write within a client's timeout, or refuses reads by design.
     async fn gets_marker(&self, marker: &Marker, refused_since: &mut Option<Instant>) -> bool {
         let ((read, expected), deadline) = (marker, Instant::now() + self.timeout);
-        let may_refuse =
-            self.system.requests_go_to_leader && self.kernel.has(KernelBehaviour::OwnSetupRequests);
+        let may_refuse = self.system.requests_go_to_leader;
         while Instant::now() < deadline {
             let reply = self.request(self.node, read.clone()).await;
             if let Outcome::Ok(answer) = &reply.outcome {

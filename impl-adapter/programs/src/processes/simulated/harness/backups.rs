@@ -5,7 +5,6 @@ use crate::processes::operator_protocol::{CompleteBackup, Stage};
 use crate::processes::simulated::server::Server;
 use schism::NodeId;
 use schism::history::{Moment, Operation, Outcome};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_recording::behaviour::Topic;
 use schism_recording::trace::{BackupRecord, End, Trace};
 use schism_search::any_node::{AnyOp, AnyRet, AnySpec};
@@ -58,9 +57,7 @@ impl SystemHarness {
     /// Starts a new cluster with a backup, and returns what clients read there.
     fn read_backup(&self, restored: Restored) -> Result<Vec<(AnyOp, AnyRet)>, String> {
         let mut header = self.header.clone();
-        if self.system.kernel.has(KernelBehaviour::DistinctStreams) {
-            header.seed = header.seed.fork_by_hash("restored");
-        }
+        header.seed = header.seed.fork_by_hash("restored");
         let mut harness = SystemHarness::new(Arc::clone(&self.system), &header);
         harness
             .first_stage

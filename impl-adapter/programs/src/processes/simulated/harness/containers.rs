@@ -6,7 +6,6 @@ use crate::lock;
 use crate::processes::operator_protocol::Request;
 use crate::processes::simulated::server::Message;
 use schism::{NodeId, Schedule};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_core::campaign::is_cancelled;
 use schism_linux_kernel::{Conditions, Input};
 use schism_recording::behaviour::Topic;
@@ -17,9 +16,6 @@ use std::sync::Arc;
 impl SystemHarness {
     /// Updates the list of the containers whose names do not resolve.
     pub(super) fn watch_containers(&self, run: &ServerRun<'_, '_>) {
-        if !self.system.kernel.has(KernelBehaviour::DockerRules) {
-            return;
-        }
         let (state, observations) = (&mut *self.state.borrow_mut(), &self.observations);
         // Containers that start together know each other.
         let is_launched = |node: &NodeId| {
@@ -47,7 +43,7 @@ impl SystemHarness {
         let (system, completed) = (&self.system.system, &self.observations.completed);
         let is_undisturbed =
             self.state.borrow().progress < Progress::Begun || run.schedule().steps.is_empty();
-        let is_meant = system.spec_of(node).may_complete(self.system.kernel)
+        let is_meant = system.spec_of(node).may_complete()
             && completed.borrow().len() + 1 < self.header.nodes as usize
             && (is_undisturbed || self.one_shot_services().contains(&node));
         if is_meant {

@@ -13,7 +13,6 @@ use crate::processes::exit::{EXIT, describe_exit, describe_failed_start};
 use crate::processes::simulated::server::LifeStage;
 use schism::verdict::Violation;
 use schism::{NodeId, Time};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_core::fault::FaultKind;
 use schism_linux_kernel::{Ending, ErrorExit, ProcessRole};
 use schism_linux_node::Defect;
@@ -47,11 +46,10 @@ impl SystemHarness {
         stage: LifeStage,
         crash: Option<&Defect>,
     ) -> bool {
-        let is_wide = !self.system.kernel.has(KernelBehaviour::NarrowExcuses);
         let has_met = |kind| run.has_met(node, &[kind]);
-        (is_wide || crash.is_none_or(Defect::may_follow_disk_fault))
+        crash.is_none_or(Defect::may_follow_disk_fault)
             && (has_met(FaultKind::Damage)
-                || (has_met(FaultKind::DiskErrors) && (is_wide || stage.was_recovering)))
+                || (has_met(FaultKind::DiskErrors) && stage.was_recovering))
     }
 
     /// The time of an end that happens now, and the events that could explain it. `None` if the node has refused its
@@ -110,8 +108,8 @@ impl SystemHarness {
         self.observations.abnormal_ends.borrow().record(names, remarks);
     }
 
-    /// Judges the processes that have ended without their node, and ends the run at a defect. The run goes on if an
-    /// earlier release would have missed the defect, since its saved failure may come later.
+    /// Judges the processes that have ended without their node, and ends the run at a defect. The run goes on after
+    /// a report that was found in a file, since saved failures may come later.
     pub(super) fn judge_defects(&self, run: &mut ServerRun<'_, '_>) {
         for (node, stage, exit) in self.observations.error_exits.take() {
             if let Some(disturbance) = self.find_disturbance(run, (node, stage), None) {
@@ -125,8 +123,7 @@ impl SystemHarness {
                 self.tolerate_exit(run, (&exit, stage), None, Some(&defect));
                 continue;
             }
-            let ends_run =
-                self.system.kernel.has(KernelBehaviour::EndsAtDefects) && !defect.is_from_file;
+            let ends_run = !defect.is_from_file;
             self.keep_defect(node, defect, run.now());
             if ends_run && !run.is_over() {
                 run.extend_trace().0.remarks.violation =
@@ -261,9 +258,7 @@ impl SystemHarness {
     /// watches them before their health checks.
     pub(super) fn watches_late_exits(&self) -> bool {
         let system = &self.system.system;
-        self.system.kernel.has(KernelBehaviour::DockerRules)
-            && system.has_client()
-            && system.compose_files().next().is_some()
+        system.has_client() && system.compose_files().next().is_some()
     }
 
     /// Lets the run go on until each node that was restarted has stayed up, or keeps dying.

@@ -61,7 +61,6 @@ impl SystemHarness {
         for id in self.nodes() {
             if let Some(now) = run.leadership(id)
                 && self.system.system.spec_of(id).has_role_facts
-                && self.system.system.uses_role_facts(self.system.kernel)
                 && state.leaderships.insert(id, now) != Some(now)
             {
                 let leader = now.leader.map(|leader| leader.0);

@@ -8,7 +8,6 @@ use super::{ServerRun, SystemHarness};
 use crate::processes::operator_protocol::{ToOperator, encode};
 use crate::processes::simulated::test_runs::TestRun;
 use schism::Schedule;
-use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_kernel::Input;
 use schism_recording::trace::{ASSERTION_PROPERTY, TEST_PROPERTY};
 use schism_report::explain::format_duration;
@@ -111,11 +110,7 @@ impl SystemHarness {
     pub(super) fn with_other_pause(&self, schedule: &Schedule<AnyOp>) -> Option<SystemHarness> {
         let FinalTests { attempt, has_failed, have_passed } = &self.final_tests;
         let attempt = match attempt {
-            Attempt::First
-                if has_failed.get() && self.system.kernel.has(KernelBehaviour::LagWaits) =>
-            {
-                Attempt::Longest
-            }
+            Attempt::First if has_failed.get() => Attempt::Longest,
             Attempt::Longest if have_passed.get() => Attempt::Settle,
             Attempt::Longest => Attempt::Failing,
             Attempt::Settle if has_failed.get() => Attempt::Slow,
