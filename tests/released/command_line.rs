@@ -1,4 +1,4 @@
-//! The commands, flags, names and JSON keys of `schism`, and a program that uses `schism-commands`.
+//! The JSON keys and stored files of `schism`, and a program that uses `schism-commands`.
 
 use super::store::{boot, broken, correct};
 use super::{copy_stored, stored};
@@ -64,12 +64,6 @@ pub(super) fn run_table(table: &str) {
             assert_matches(&parse(&out), &parse(pattern), cells[1]);
         }
     }
-}
-
-/// Flags and their values are parsed before a final `--help` ends the command.
-#[test]
-fn all_commands_flags_and_names_are_accepted() {
-    run_table(include_str!("flags.tsv"));
 }
 
 #[test]

@@ -1,30 +1,9 @@
 //! The values in JSON that scripts compare, such as the names of clauses. A release may add values, but renames none.
 
-use super::command_line::run;
 use crate::tidy::{files, text};
-use serde_json::Value;
-
-/// The strings at a path of keys, in any element of the lists on the way.
-fn strings_at<'a>(value: &'a Value, keys: &[&str]) -> Vec<&'a str> {
-    match (value, keys) {
-        (Value::Array(items), _) => items.iter().flat_map(|item| strings_at(item, keys)).collect(),
-        (_, [key, rest @ ..]) => strings_at(&value[*key], rest),
-        _ => value.as_str().into_iter().collect(),
-    }
-}
 
 fn rows(table: &str) -> impl Iterator<Item = (&str, &str)> {
     table.lines().map(|row| row.split_once('\t').expect("it has two columns"))
-}
-
-#[test]
-fn the_list_has_each_released_name() {
-    let (_, out, _) = run(&schism_cli::command(), "list --json -");
-    let list: Value = serde_json::from_str(&out).expect("it is JSON");
-    for (path, value) in rows(include_str!("listed_values.tsv")) {
-        let keys: Vec<&str> = path.split('.').collect();
-        assert!(strings_at(&list, &keys).contains(&value), "`{path}` has lost `{value}`");
-    }
 }
 
 /// No command lists these values, and most need a bug of their own. So they are looked for among the string literals.

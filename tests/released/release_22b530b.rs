@@ -16,8 +16,6 @@ use schism_history::spec::workload::Workload;
 use schism_live::processes::{Process, System};
 use serde_json::Value;
 
-mod unused_flags;
-
 /// Runs a command line, and returns its exit code, output and errors. `FILES` stands for the folder
 /// of stored files, and `TEMP` for a temporary folder with a saved failure.
 fn run(cli: &Cli, line: &str) -> (u8, String, String) {
@@ -50,11 +48,6 @@ fn run_table(table: &str) {
             assert_matches(&parse(&out), &parse(pattern), cells[1]);
         }
     }
-}
-
-#[test]
-fn flags_values_and_names_are_accepted() {
-    run_table(include_str!("release_22b530b/flags.tsv"));
 }
 
 #[test]

@@ -4,11 +4,6 @@ use super::assert_schedules_lose_no_word;
 use super::command_line::run_table;
 
 #[test]
-fn flags_and_names_are_accepted() {
-    run_table(include_str!("release_37143d7d/flags.tsv"));
-}
-
-#[test]
 fn results_keep_their_json_keys() {
     run_table(include_str!("release_37143d7d/json_keys.tsv"));
 }

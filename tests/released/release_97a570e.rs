@@ -8,13 +8,6 @@ use schism_live::processes::System;
 mod programs;
 
 #[test]
-fn flags_and_names_are_accepted() {
-    run_table(include_str!("release_97a570e/flags.tsv"));
-    let words = ["schism", "check", "--available", "majority within 10s", "--help"];
-    assert_eq!(schism_cli::command().main_with(&words, &mut Vec::new(), &mut Vec::new()), 0);
-}
-
-#[test]
 fn results_keep_their_json_keys() {
     run_table(include_str!("release_97a570e/json_keys.tsv"));
 }

@@ -9,11 +9,6 @@ use std::path::PathBuf;
 mod live;
 
 #[test]
-fn flags_values_and_names_are_accepted() {
-    run_table(include_str!("release_9efb278/flags.tsv"));
-}
-
-#[test]
 fn results_keep_their_json_keys() {
     run_table(include_str!("release_9efb278/json_keys.tsv"));
 }

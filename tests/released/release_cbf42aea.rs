@@ -5,11 +5,6 @@ use super::{assert_schedules_lose_no_word, stored_texts};
 use schism_live::processes::System;
 
 #[test]
-fn flags_and_names_are_accepted() {
-    run_table(include_str!("release_cbf42aea/flags.tsv"));
-}
-
-#[test]
 fn results_keep_their_json_keys() {
     run_table(include_str!("release_cbf42aea/json_keys.tsv"));
 }

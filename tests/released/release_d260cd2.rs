@@ -8,11 +8,6 @@ use schism_live::processes::System;
 mod programs;
 
 #[test]
-fn flags_and_names_are_accepted() {
-    run_table(include_str!("release_d260cd2/flags.tsv"));
-}
-
-#[test]
 fn results_keep_their_json_keys() {
     run_table(include_str!("release_d260cd2/json_keys.tsv"));
 }

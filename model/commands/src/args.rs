@@ -206,9 +206,6 @@ pub(crate) fn parse(
         let is_given = |id: &&str| matches.value_source(id) == Some(ValueSource::CommandLine);
         let warning = |id: &str| format!("--{} has no effect {reason}", id.replace('_', "-"));
         arguments.warnings = unused.split_whitespace().filter(is_given).map(warning).collect();
-        if matches!(command, Command::Check(check) if check.guided) {
-            arguments.warnings.push("--guided has no effect".to_owned());
-        }
     }
     Ok(Arguments { matches, ..arguments })
 }
@@ -328,7 +325,7 @@ pub(crate) struct Check {
     pub runs: Option<u32>,
     /// Run the scenarios on this target instead of their
     /// own
-    #[arg(long, alias = "target", value_name = "TARGET", verbatim_doc_comment)]
+    #[arg(long, value_name = "TARGET", verbatim_doc_comment)]
     pub on: Option<String>,
     /// Write the metrics and faults of one scenario to
     /// FILE, for Prometheus
@@ -336,9 +333,6 @@ pub(crate) struct Check {
     pub openmetrics: Option<PathBuf>,
     #[command(flatten)]
     pub live: Live,
-    /// Has no effect
-    #[arg(long, hide = true)]
-    pub guided: bool,
     /// After a failure, use the remaining cases and time
     /// to search for different ones
     #[arg(long, conflicts_with_all = ["paths", "vary", "sabotage"], verbatim_doc_comment)]
@@ -607,7 +601,7 @@ pub(crate) struct Matrix {
     #[arg(required_unless_present = "on", value_name = "TARGET")]
     pub targets: Vec<String>,
     /// Further targets, named as for other commands.
-    #[arg(long, alias = "target", hide = true)]
+    #[arg(long, hide = true)]
     on: Vec<String>,
     #[command(flatten)]
     pub time: TimeOption,
@@ -693,9 +687,6 @@ pub(crate) struct Calibrate {
     #[arg(long, value_name = "N", default_value = "100000", value_parser = schedules)]
     #[arg(verbatim_doc_comment)]
     pub healthy: u64,
-    /// The JSON repeats the results as `guided` for mutants that take more than N schedules to find
-    #[arg(long, value_name = "N", default_value = "100", value_parser = schedules, hide = true)]
-    pub guided_above: u64,
     /// Number of searches that run at once
     /// [default: the number of cores]
     #[arg(verbatim_doc_comment)]

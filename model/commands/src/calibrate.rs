@@ -26,6 +26,9 @@ mod tables;
 /// A mutant, and the entry of the command line that runs it.
 type KnownMutant<'a> = (&'a Entry, &'a Mutant);
 
+/// The JSON repeats the results as `guided` for mutants that take more schedules than this to find.
+const GUIDED_ABOVE: u64 = 100;
+
 pub(crate) fn calibrate(
     cli: &Cli,
     args: &args::Calibrate,
@@ -52,7 +55,7 @@ pub(crate) fn calibrate(
     // Sort by order of registration.
     results.sort_by_key(|result| mutants.iter().position(|(_, known)| known.id == result.mutant));
     for result in &mut results {
-        let is_hard = result.stats.schedules_median.is_none_or(|median| median > args.guided_above);
+        let is_hard = result.stats.schedules_median.is_none_or(|median| median > GUIDED_ABOVE);
         result.guided = is_hard.then(|| result.stats.clone());
     }
     let mut healthy = Vec::new();
@@ -68,7 +71,7 @@ pub(crate) fn calibrate(
         mutants: results,
         healthy,
         cpu_seconds,
-        guided_above: args.guided_above,
+        guided_above: GUIDED_ABOVE,
         guided_cpu_seconds: 0.0,
         seconds: clock.elapsed().as_secs_f64(),
     };

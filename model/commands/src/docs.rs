@@ -10,13 +10,18 @@ use markdown::{Section, links, sections};
 use schism_search::saved_failure::is_target_file;
 use std::cmp::Reverse;
 
-mod former_topics;
 mod markdown;
 
 /// The table of contents, in the format of mdBook.
 const CONTENTS: &str = "SUMMARY.md";
 /// Number of sections that a search prints without `--all`.
 const RESULTS_MAX: usize = 10;
+/// Short names for sections, which messages and the API documentation use.
+const SHORT_TOPICS: [(&str, &str); 3] = [
+    ("history-formats", "check-a-history#formats"),
+    ("proptest-state-machine", "check-your-own-system#use-proptest-strategies-and-state-machines"),
+    ("quickstart", "overview#quick-start"),
+];
 
 /// Print or search the manual
 #[derive(Parser)]
@@ -133,8 +138,9 @@ impl<'m> Manual<'m> {
             return Ok(self.contents());
         }
         let topic = words.join("-");
-        let (name, anchor) = topic.split_once('#').unwrap_or((&topic, ""));
-        let (name, anchor) = self.follow_rename(name, anchor);
+        let short = SHORT_TOPICS.iter().find(|(short, _)| *short == topic);
+        let topic = short.map_or(&*topic, |(_, section)| section);
+        let (name, anchor) = topic.split_once('#').unwrap_or((topic, ""));
         let file = self.files.iter().find(|(path, _)| topic_of_file(path) == topic_of_file(name));
         match file.filter(|_| !args.search) {
             Some((path, text)) if !path.ends_with(".md") => Ok((*text).to_owned()),
@@ -142,21 +148,6 @@ impl<'m> Manual<'m> {
             Some((path, text)) => Ok(self.render(path, &section_text(name, text, anchor)?)),
             None => self.search(&words, if args.all { usize::MAX } else { RESULTS_MAX }),
         }
-    }
-
-    /// The current page and anchor of a topic, which may have a former name.
-    fn follow_rename<'a>(&self, name: &'a str, anchor: &'a str) -> (&'a str, &'a str) {
-        let topic = topic_of_file(name);
-        if let Some(current) = former_topics::replacement(&format!("{topic}#{anchor}")) {
-            return current;
-        }
-        let Some((page, section)) = former_topics::replacement(&topic) else {
-            return (name, anchor);
-        };
-        let has_anchor = self.pages().any(|(path, text)| {
-            topic_of_file(path) == page && sections(text).iter().any(|it| it.anchor == anchor)
-        });
-        (page, if has_anchor { anchor } else { section })
     }
 
     fn pages(&self) -> impl Iterator<Item = (&'m str, &'m str)> {

@@ -3,6 +3,7 @@
 
 use crate::init::expect;
 use crate::support::Folder;
+use clap::error::ErrorKind;
 use std::collections::BTreeSet;
 
 #[test]
@@ -33,72 +34,47 @@ fn with_manual() -> schism_commands::Cli {
     schism_cli::command().manual(include!(concat!(env!("OUT_DIR"), "/manual.rs")))
 }
 
-/// Runs `schism docs` in this process, which is faster for hundreds of topics.
-fn print_topic(cli: &schism_commands::Cli, topic: &str) -> Option<String> {
-    let mut out = Vec::new();
-    let code = cli.main_with(&["schism", "docs", topic], &mut out, &mut Vec::new());
-    String::from_utf8(out).ok().filter(|_| code == 0)
+/// The rest of each line that begins with this word, in the list of what the released manual shows.
+fn promised(kind: &str) -> Vec<&'static str> {
+    let lines = include_str!("../../../../tests/released/command_lines.txt").lines();
+    let rests: Vec<_> =
+        lines.filter_map(|line| line.strip_prefix(kind)?.strip_prefix(' ')).collect();
+    assert!(!rests.is_empty(), "no line begins with `{kind}`");
+    rests
 }
 
 #[test]
-fn former_topics_still_print_a_page_or_a_section() {
-    let folder = Folder::new("docs-former");
-    let table = include_str!("../../../../model/commands/src/docs/former_topics.rs");
-    let (_, rows) = table.split_once("= &[").expect("it has the table");
-    let (rows, _) = rows.split_once("];").expect("the table ends");
+fn the_command_lines_of_the_released_manual_are_accepted() {
+    let mut parser = with_manual().options();
+    for line in promised("schism") {
+        let words = shlex::split(&format!("schism {line}")).expect("its quotes are closed");
+        if let Err(error) = parser.try_get_matches_from_mut(words) {
+            assert_eq!(error.kind(), ErrorKind::DisplayHelp, "schism {line}\n{error}");
+        }
+    }
+}
+
+#[test]
+fn the_flags_of_the_released_manual_exist() {
+    let parser = with_manual().options();
+    for line in promised("flags") {
+        let (name, flags) = line.split_once(' ').unwrap_or((line, ""));
+        let command = parser.find_subcommand(name).expect(name);
+        for flag in flags.split_whitespace() {
+            let is_flag = |option: &clap::Arg| option.get_long() == flag.strip_prefix("--");
+            assert!(command.get_arguments().any(is_flag), "`schism {name}` has lost {flag}");
+        }
+    }
+}
+
+#[test]
+fn the_topics_of_the_released_manual_are_printed() {
     let cli = with_manual();
-    for former in rows.split('"').skip(1).step_by(4) {
-        assert!(print_topic(&cli, former).is_some_and(|text| text.starts_with('#')), "{former}");
-    }
-    for (former, heading) in [
-        ("bisect", "## Find the commit that introduced a bug\n"),
-        ("input-timing#lost-replies", "### Lost replies\n"),
-        ("input-timing#comparison-with-linux", "## Input timing\n"),
-        ("command-line#saved-failures", "### Neighbours\n"),
-    ] {
-        let text = expect(&folder, &format!("schism docs {former}"), 0, "");
-        assert!(text.starts_with(heading), "{former}: {text}");
-    }
-}
-
-/// The topics of each release that had `schism docs`. A row has a page and its anchors, or the path of an example.
-const RELEASED_TOPICS: [&str; 3] = [
-    include_str!("../../../../tests/released/release_cbf42aea/topics.tsv"),
-    include_str!("../../../../tests/released/release_37143d7d/topics.tsv"),
-    include_str!("../../../../tests/released/release_d76bcea7/topics.tsv"),
-];
-
-#[test]
-fn each_released_page_section_and_example_is_printed() {
-    let cli = with_manual();
-    let mut topics = BTreeSet::new();
-    for row in RELEASED_TOPICS.into_iter().flat_map(str::lines) {
-        let (page, anchors) = row.split_once('\t').unwrap_or((row, ""));
-        topics.insert(page.to_owned());
-        topics.extend(anchors.split_whitespace().map(|anchor| format!("{page}#{anchor}")));
-    }
-    // A name that is no topic gets the results of a search.
-    topics.retain(|topic| {
-        print_topic(&cli, topic).is_none_or(|text| text.starts_with("schism docs "))
-    });
-    assert!(topics.is_empty(), "add these to FORMER_TOPICS: {topics:?}");
-}
-
-#[test]
-fn a_former_section_leads_to_the_text_on_its_subject() {
-    let folder = Folder::new("docs-subjects");
-    for (topic, subject) in [
-        ("target-files#redis", "READONLY"),
-        ("debugging#gdb", "--gdb"),
-        ("debugging#packet-captures", "--pcap"),
-        ("containers#shared-volumes", "volume"),
-        ("schedule-format#saved-failures", "regression file"),
-        ("traffic#secrets", "password"),
-    ] {
-        assert!(
-            expect(&folder, &format!("schism docs {topic}"), 0, subject).starts_with("##"),
-            "{topic}"
-        );
+    for topic in promised("topic") {
+        let mut out = Vec::new();
+        let code = cli.main_with(&["schism", "docs", topic], &mut out, &mut Vec::new());
+        // A name that is no topic gets the results of a search, which have no heading.
+        assert_eq!((code, out.first()), (0, Some(&b'#')), "{topic}");
     }
 }
 

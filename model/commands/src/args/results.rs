@@ -64,7 +64,7 @@ pub(crate) struct Init {
     #[arg(long, value_name = "PLACE", verbatim_doc_comment)]
     pub from: Option<String>,
     /// Target of the scenario
-    #[arg(long, alias = "target", value_name = "TARGET")]
+    #[arg(long, value_name = "TARGET")]
     pub on: Option<String>,
     /// For `github` and `kubernetes`: the command that searches
     /// [default: one for system.toml or Cargo.toml]
