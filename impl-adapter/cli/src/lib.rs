@@ -6,8 +6,10 @@ pub mod live_scenarios;
 mod maelstrom;
 pub mod systems;
 
-use schism_commands::mutant::MutantInfo;
-use schism_commands::{Cli, Scenario, cli};
+use schism::Check;
+use schism_commands::{Cli, cli};
+use schism_core::built_in::{MutantInfo, Scenario};
+use schism_search::any_node::AnyNode;
 
 /// A target that needs the feature of the same name, and the codes and names of its mutants.
 #[cfg(any(test, not(all(feature = "topic-log", feature = "omnipaxos"))))]
@@ -34,25 +36,55 @@ fn register_missing(cli: Cli, (target, mutants): OptionalTarget) -> Cli {
     mutants.fold(cli.missing(target, &advice), |cli, name| cli.missing(&name, &advice))
 }
 
+#[cfg(feature = "topic-log")]
+fn register_topic_log(cli: Cli) -> Cli {
+    use schism_topic_log::targets::{SCENARIOS, healthy_check, mutant_checks};
+    let about = "topics on 3 nodes with in-sync replicas, as in Kafka, with rivven-cluster 0.0.22";
+    let cli = register_mutants(cli.check("topic-log", about, healthy_check()), mutant_checks());
+    SCENARIOS.iter().fold(cli, register_scenario)
+}
+
+#[cfg(feature = "omnipaxos")]
+fn register_omnipaxos(cli: Cli) -> Cli {
+    use schism_omnipaxos::{healthy_check, mutant_checks};
+    let about = "omnipaxos 0.2.4, a Paxos library: a replicated map on 3 nodes";
+    register_mutants(cli.check("omnipaxos", about, healthy_check()), mutant_checks())
+}
+
+fn register_mutants(cli: Cli, mutants: Vec<(MutantInfo, Check<AnyNode>)>) -> Cli {
+    mutants.into_iter().fold(cli, |cli, (info, check)| {
+        let check = check.nodes(info.nodes);
+        cli.mutant(info.name, info.description, info.caught_by, info.known_steps, check)
+            .with_file(info.known_schedule)
+            .alias(&format!("mutant:{}", info.id), &format!("mutant:{}", info.name))
+    })
+}
+
+fn register_scenario(cli: Cli, scenario: &Scenario) -> Cli {
+    cli.scenario(scenario.target, scenario.name, scenario.text)
+}
+
 /// The command with all of its targets, mutants and scenarios, but without the commands for real
 /// sockets.
 pub fn targets() -> Cli {
-    let cli = schism_raft::targets::register(cli());
-    let cli = schism_raft::targets::register_mutants(cli);
-    let cli = schism_foca::targets::register(cli);
+    let cli = schism_raft::targets::targets().into_iter().fold(cli(), |cli, target| {
+        let cli = cli.check(target.name, target.description, target.check);
+        target.models.into_iter().fold(cli, Cli::modelled)
+    });
+    let cli = register_mutants(cli, schism_raft::targets::mutant_checks());
+    let groups = schism_foca::targets::targets().into_iter();
+    let cli = groups.fold(cli, |cli, (name, about, check)| cli.check(name, about, check));
     let cli = database_client::register(cli);
-    let cli = schism_foca::targets::register_mutants(cli);
+    let cli = register_mutants(cli, schism_foca::targets::mutant_checks());
     #[cfg(feature = "topic-log")]
-    let cli = schism_topic_log::targets::register(cli);
+    let cli = register_topic_log(cli);
     #[cfg(not(feature = "topic-log"))]
     let cli = register_missing(cli, TOPIC_LOG);
     #[cfg(feature = "omnipaxos")]
-    let cli = schism_omnipaxos::register(cli);
+    let cli = register_omnipaxos(cli);
     #[cfg(not(feature = "omnipaxos"))]
     let cli = register_missing(cli, OMNIPAXOS);
-    let cli = scenarios()
-        .chain(experiments())
-        .fold(cli, |cli, scenario| cli.scenario(scenario.target, scenario.name, scenario.text));
+    let cli = scenarios().chain(experiments()).fold(cli, register_scenario);
     cli.demo("raft-rs", "leader-local-read").canary("follower-local-read")
 }
 

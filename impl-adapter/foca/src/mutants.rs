@@ -6,7 +6,7 @@ use crate::member::{Hooks, Member};
 use crate::shared_state::SharedState;
 use foca::Message;
 use schism::Io;
-use schism_commands::mutant::MutantInfo;
+use schism_core::built_in::MutantInfo;
 use std::time::Duration;
 
 #[cfg(test)]
@@ -34,7 +34,7 @@ pub fn all() -> &'static [Mutant] {
     MUTANTS
 }
 
-const MUTANTS: &[Mutant] = schism_commands::mutants! {
+const MUTANTS: &[Mutant] = schism_core::mutants! {
     "PM23" "refuted-too-weakly": "a suspicion is refuted without a higher incarnation",
         bug: RefutedWithoutIncarnation, nodes: 3, known_steps: 1,
         caught_by: ["membership: a refuted suspicion ends",

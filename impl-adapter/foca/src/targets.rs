@@ -5,12 +5,13 @@ use crate::member::{self, Member, boot};
 use crate::{Config, mutants};
 use schism::check::Check;
 use schism::{Io, Nemesis, check};
-use schism_commands::mutant::register_mutant;
-use schism_commands::{Cli, Scenario, scenarios};
+use schism_core::built_in::{MutantInfo, Scenario};
 use schism_core::fault::FaultKind;
+use schism_core::scenarios;
 use schism_core::schedule::Timing;
 use schism_properties::judge::Membership;
 use schism_properties::judge::membership::MembershipBounds;
+use schism_search::any_node::AnyNode;
 use std::time::Duration;
 
 /// How long runs continue after their last step, so that all members notice a fault that comes
@@ -31,30 +32,25 @@ pub const SCENARIOS: &[Scenario] = scenarios!("foca":
     "stale-rejoin",
 );
 
-/// Adds the healthy groups to a command line.
-pub fn register(cli: Cli) -> Cli {
+/// The name, description and check of each healthy group. The node type is erased here, so that this optimised crate compiles the
+/// code for it.
+pub fn targets() -> [(&'static str, &'static str, Check<AnyNode>); 3] {
     let config = Config::default();
     // No node is a member at first, so any of them may be the first one that others have to find.
     let grows = Config { joins_at_start: false, contacts: u32::MAX, ..config };
-    cli.check(
-        "foca",
-        "foca 2.0.0, a SWIM library: a group of 3 members",
-        group_check(config, boot(config)),
-    )
-    .check("foca-five", "foca with 5 members", group_check(config, boot(config)).nodes(5))
-    .check(
-        "foca-grows",
-        "foca with 5 nodes that join one after the other",
-        group_check(grows, boot(grows)).nodes(5),
-    )
+    let check = |config| group_check(config, boot(config)).erase();
+    [
+        ("foca", "foca 2.0.0, a SWIM library: a group of 3 members", check(config)),
+        ("foca-five", "foca with 5 members", check(config).nodes(5)),
+        ("foca-grows", "foca with 5 nodes that join one after the other", check(grows).nodes(5)),
+    ]
 }
 
-/// Adds the mutants of foca to a command line.
-pub fn register_mutants(cli: Cli) -> Cli {
+/// The mutants, each with its check.
+pub fn mutant_checks() -> Vec<(MutantInfo, Check<AnyNode>)> {
     let config = Config::default();
-    mutants::all().iter().fold(cli, |cli, mutant| {
-        register_mutant(cli, mutant.info, group_check(config, mutant.boot(config)))
-    })
+    let check = |mutant: &'static mutants::Mutant| group_check(config, mutant.boot(config)).erase();
+    mutants::all().iter().map(|mutant| (mutant.info, check(mutant))).collect()
 }
 
 /// A check of a membership group with its full claim.
@@ -76,7 +72,6 @@ fn boxed_group_check(config: Config, boot: Boot) -> Check<Member> {
 
 /// The check of the target or mutant with this name for runs in real time, at this speed. Also returns the
 /// longest stall of the host that it tolerates, by the number of nodes.
-#[doc(hidden)]
 pub fn live_check(
     name: &str,
     speed: f64,

@@ -8,18 +8,21 @@ mod store;
 use mutants::{Bug, MUTANTS};
 use schism::check::Check;
 use schism::{Nemesis, check};
-use schism_commands::Cli;
-use schism_commands::mutant::register_mutant;
+use schism_core::built_in::MutantInfo;
 use schism_core::fault::FaultKind;
+use schism_search::any_node::AnyNode;
 use server::Server;
 
-/// Adds the correct cluster and its mutants to a command line.
-pub fn register(cli: Cli) -> Cli {
-    let about = "omnipaxos 0.2.4, a Paxos library: a replicated map on 3 nodes";
-    let cli = cli.check("omnipaxos", about, cluster_check(None));
-    MUTANTS.iter().fold(cli, |cli, mutant| {
-        register_mutant(cli, mutant.info, cluster_check(Some(*(mutant.hooks)())))
-    })
+/// The check of the healthy cluster. The node type is erased here, so that this optimised crate compiles the
+/// code for it.
+pub fn healthy_check() -> Check<AnyNode> {
+    cluster_check(None).erase()
+}
+
+/// The mutants, each with its check.
+pub fn mutant_checks() -> Vec<(MutantInfo, Check<AnyNode>)> {
+    let all = MUTANTS.iter();
+    all.map(|mutant| (mutant.info, cluster_check(Some(*(mutant.hooks)())).erase())).collect()
 }
 
 /// The protocol assumes that links keep the order of messages, and these faults change it.

@@ -1,6 +1,6 @@
 //! Variants of the server with one mistake each in their storage or recovery.
 
-use schism_commands::mutant::MutantInfo;
+use schism_core::built_in::MutantInfo;
 
 /// A planted bug. [`MUTANTS`] describes each.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub(crate) struct Mutant {
     pub hooks: fn() -> Box<Bug>,
 }
 
-pub(crate) const MUTANTS: &[Mutant] = schism_commands::mutants! {
+pub(crate) const MUTANTS: &[Mutant] = schism_core::mutants! {
     "OM01" "promise-not-synced": "a promise is written but not synced",
         bug: Bug::PromiseNotSynced, nodes: 3, known_steps: 4,
         caught_by: ["agree", "linearizable", "no panic", "converges"];

@@ -8,7 +8,7 @@ use crate::targets::with_apply_stalls;
 use crate::tracing_logger::logger;
 use planted_bugs::*;
 use schism::{Io, Nemesis};
-use schism_commands::mutant::MutantInfo;
+use schism_core::built_in::MutantInfo;
 
 mod planted_bugs;
 #[cfg(test)]
@@ -72,7 +72,7 @@ pub fn find(name: &str) -> Option<&'static Mutant> {
     all().iter().find(|mutant| mutant.info.is_called(name))
 }
 
-const MUTANTS: &[Mutant] = schism_commands::mutants! {
+const MUTANTS: &[Mutant] = schism_core::mutants! {
     // `PM..`: bugs from a public list of mutants for Raft and similar protocols.
     "PM01" "vote-forgotten": "a restart forgets the vote",
         bug: VoteNotSaved, nodes: 3, known_steps: 1,

@@ -6,13 +6,15 @@ use crate::mutants::{self, Mutant};
 use crate::raft_rs::{self, Server, membership};
 use schism::check::Check;
 use schism::{Nemesis, check};
-use schism_commands::mutant::register_mutant;
-use schism_commands::{Cli, Scenario, scenarios};
 use schism_core::availability::{Adversity, Availability, Guarantee};
+use schism_core::built_in::{MutantInfo, Scenario};
+use schism_core::scenarios;
 use schism_core::warning::{WarningKind, WarningLevel};
 use schism_properties::judge::Available;
 use schism_protocols::Raft;
+use schism_protocols::raft::Bounds;
 use schism_protocols::raft::coverage::Coverage;
+use schism_search::any_node::AnyNode;
 use std::time::Duration;
 
 /// Time limit for a write while a leader is undisturbed. Without faults a write takes 20 ms; the
@@ -73,17 +75,35 @@ pub const EXPERIMENTS: &[Scenario] = scenarios!("raft-rs":
     "cascading-failure",
 );
 
-/// Adds the healthy clusters of raft-rs to a command line.
-pub fn register(mut cli: Cli) -> Cli {
-    let raft = Config::default();
-    for (name, about) in RAFT_TARGETS {
-        if let Some(config) = self::raft_config(name, raft) {
-            cli = with_snapshot_model(
-                cli.check(name, about, with_raft_rules(raft_check(config), config)),
-                config,
-            );
-        }
+/// A healthy cluster of raft-rs.
+pub struct Target {
+    /// Its name on the command line.
+    pub name: &'static str,
+    /// Its description in `schism list`.
+    pub description: &'static str,
+    /// Its check. The node type is erased here, so that this optimised crate compiles the code for it.
+    pub check: Check<AnyNode>,
+    /// Bounds besides [`Coverage::BOUNDS`] within which the Raft model takes the same steps as its nodes.
+    pub models: Vec<Bounds>,
+}
+
+impl Target {
+    fn new(name: &'static str, description: &'static str, config: Config) -> Target {
+        let (check, mut models) = match config.initial_voters {
+            Some(_) => (membership_change_check(config), vec![Coverage::CHANGES, Coverage::JOINT]),
+            None => (raft_check(config), Vec::new()),
+        };
+        models.extend(config.snapshot_every.map(|_| Coverage::SNAPSHOTS));
+        Target { name, description, check: with_raft_rules(check, config).erase(), models }
     }
+}
+
+/// The healthy clusters.
+pub fn targets() -> Vec<Target> {
+    let raft = Config::default();
+    let all_vote = RAFT_TARGETS
+        .into_iter()
+        .filter_map(|(name, about)| Some((name, about, raft_config(name, raft)?)));
     let compacts = Config { snapshot_every: SNAPSHOT_EVERY, ..raft };
     let three = Config { initial_voters: Some(3), ..raft };
     let one = Config { initial_voters: Some(1), ..compacts };
@@ -93,12 +113,7 @@ pub fn register(mut cli: Cli) -> Cli {
         ("raft-rs-grows", "raft-rs-members with snapshots, starting with one voter", one),
         ("raft-rs-all", "raft-rs-grows with low limits and asynchronous disk writes", all),
     ];
-    for (name, about, config) in clusters {
-        cli = cli.check(name, about, with_raft_rules(membership_change_check(config), config));
-        cli =
-            with_snapshot_model(cli.modelled(Coverage::CHANGES).modelled(Coverage::JOINT), config);
-    }
-    cli
+    all_vote.chain(clusters).map(|(name, about, config)| Target::new(name, about, config)).collect()
 }
 
 /// Denies what only protocols other than Raft may do.
@@ -117,11 +132,10 @@ fn with_raft_rules(check: Check<Server>, config: Config) -> Check<Server> {
     )
 }
 
-/// Adds the mutants of raft-rs to a command line.
-pub fn register_mutants(cli: Cli) -> Cli {
-    mutants::all().iter().fold(cli, |cli, mutant| {
-        register_mutant(cli, mutant.info, mutant_check(mutant, Config::default()))
-    })
+/// The mutants, each with its check.
+pub fn mutant_checks() -> Vec<(MutantInfo, Check<AnyNode>)> {
+    let check = |mutant| mutant_check(mutant, Config::default()).erase();
+    mutants::all().iter().map(|mutant| (mutant.info, check(mutant))).collect()
 }
 
 /// The faults that a cluster of raft-rs must survive. Its messages have checksums and its clients
@@ -164,18 +178,11 @@ pub fn membership_change_check(config: Config) -> Check<Server> {
     check.linearizable().property(availability(config))
 }
 
-/// Adds the coverage of snapshots in the Raft model, if the configuration takes any.
-fn with_snapshot_model(cli: Cli, config: Config) -> Cli {
-    if config.snapshot_every.is_some() { cli.modelled(Coverage::SNAPSHOTS) } else { cli }
-}
-
 /// Tick of servers that run in real time. That of simulated ones is too short for real disks.
-#[doc(hidden)]
 pub const LIVE_TICK: Duration = Duration::from_millis(30);
 
 /// The check of the target or mutant with this name for runs in real time, at this speed. Also returns the
 /// longest stall of the host that it tolerates, by the number of nodes.
-#[doc(hidden)]
 pub fn live_check(
     name: &str,
     speed: f64,

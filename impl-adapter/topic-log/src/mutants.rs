@@ -2,7 +2,7 @@
 
 use crate::broker::Broker;
 use schism::Io;
-use schism_commands::mutant::MutantInfo;
+use schism_core::built_in::MutantInfo;
 
 #[cfg(test)]
 mod tests;
@@ -46,7 +46,7 @@ pub fn all() -> &'static [Mutant] {
     MUTANTS
 }
 
-const MUTANTS: &[Mutant] = schism_commands::mutants! {
+const MUTANTS: &[Mutant] = schism_core::mutants! {
     "PM27" "unclean-election": "any replica may be elected, in sync or not",
         bug: Bug::UncleanElection, nodes: 3, known_steps: 3,
         caught_by: ["reference", "linearizable", "converges"];

@@ -5,8 +5,9 @@ use crate::broker::{Broker, boot};
 use crate::mutants;
 use schism::check::Check;
 use schism::{Io, Nemesis, check};
-use schism_commands::mutant::register_mutant;
-use schism_commands::{Cli, Scenario, scenarios};
+use schism_core::built_in::{MutantInfo, Scenario};
+use schism_core::scenarios;
+use schism_search::any_node::AnyNode;
 
 /// The scenarios for `topic-log`.
 pub const SCENARIOS: &[Scenario] = scenarios!("topic-log":
@@ -21,16 +22,16 @@ pub const SCENARIOS: &[Scenario] = scenarios!("topic-log":
     "full-restart",
 );
 
-/// Adds the healthy cluster, its mutants and its scenarios to a command line.
-pub fn register(cli: Cli) -> Cli {
-    let about = "topics on 3 nodes with in-sync replicas, as in Kafka, with rivven-cluster 0.0.22";
-    let cli = cli.check("topic-log", about, topic_log_check(boot));
-    let cli = mutants::all()
-        .iter()
-        .fold(cli, |cli, mutant| register_mutant(cli, mutant.info, topic_log_check(mutant.boot())));
-    SCENARIOS
-        .iter()
-        .fold(cli, |cli, scenario| cli.scenario(scenario.target, scenario.name, scenario.text))
+/// The check of the healthy cluster. The node type is erased here, so that this optimised crate compiles the
+/// code for it.
+pub fn healthy_check() -> Check<AnyNode> {
+    topic_log_check(boot).erase()
+}
+
+/// The mutants, each with its check.
+pub fn mutant_checks() -> Vec<(MutantInfo, Check<AnyNode>)> {
+    let all = mutants::all().iter();
+    all.map(|mutant| (mutant.info, topic_log_check(mutant.boot()).erase())).collect()
 }
 
 /// A check of a cluster with its full claim.

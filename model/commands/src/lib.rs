@@ -70,7 +70,7 @@ mod json;
 mod junit;
 mod list;
 pub mod matrix;
-pub mod mutant;
+mod mutant;
 mod openmetrics;
 mod options;
 mod output_file;
@@ -93,7 +93,7 @@ mod time;
 pub use args::values::seconds as parse_seconds;
 pub use console::Streams;
 pub use demo::create_temp_folder;
-pub use scenario::{LiveOptions, LiveResult, LiveScenario, Scenario, registers_as_json_lines};
+pub use scenario::{LiveOptions, LiveResult, LiveScenario, registers_as_json_lines};
 #[doc(hidden)]
 pub use signals::stop_signals;
 

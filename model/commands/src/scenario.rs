@@ -36,30 +36,6 @@ pub(crate) fn is_schedule_file(name: &str) -> bool {
 /// Default number of variations.
 const VARIATIONS: u64 = 1_000;
 
-/// A scenario for one target.
-#[derive(Clone, Copy, Debug)]
-pub struct Scenario {
-    /// Name of the target.
-    pub target: &'static str,
-    /// Name of the scenario.
-    pub name: &'static str,
-    /// The schedule, with a comment at its start that describes it.
-    pub text: &'static str,
-}
-
-/// Lists the scenarios of a target and includes their files, from the folder `scenarios` of the
-/// package.
-#[macro_export]
-macro_rules! scenarios {
-    ($target:literal: $($name:literal),+ $(,)?) => {
-        &[$($crate::Scenario {
-            target: $target,
-            name: $name,
-            text: include_str!(concat!("../scenarios/", $name, ".schedule")),
-        }),+]
-    };
-}
-
 /// A scenario that is registered on a command line.
 pub(crate) struct RegisteredScenario {
     /// Short name, such as `leader-crash`.

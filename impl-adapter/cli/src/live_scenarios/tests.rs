@@ -21,7 +21,7 @@ fn live() -> LiveOptions {
 
 fn on(target: &str, family: &str, scenes: &[&str]) -> Vec<LiveScenario> {
     let scenes = scenes.iter().map(|name| (name, find_scenario(family, name)));
-    let play = |(name, scene): (&&str, Option<&schism_commands::Scenario>)| LiveScenario {
+    let play = |(name, scene): (&&str, Option<&schism_core::built_in::Scenario>)| LiveScenario {
         target: target.to_owned(),
         name: format!("test:{target}/{name}"),
         text: scene.expect("it is shipped").text.to_owned(),

@@ -8,8 +8,8 @@
 use schism::check::{Check, CheckVerdict, RunVerdict};
 use schism::{NodeId, Schedule, check};
 use schism_cli::live_scenarios::run_scenarios;
-use schism_commands::Scenario;
 use schism_commands::{LiveOptions, LiveScenario};
+use schism_core::built_in::Scenario;
 use schism_core::campaign::StopFlag;
 use schism_foca::Config;
 use schism_foca::member::{Member, boot};

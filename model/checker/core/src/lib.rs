@@ -5,6 +5,7 @@
 #![allow(missing_docs, reason = "most public items are only for the other crates of Schism")]
 
 pub mod availability;
+pub mod built_in;
 pub mod campaign;
 mod cancellation;
 pub mod dependency;
