@@ -2,7 +2,8 @@
 
 use super::errors::{KeyError, KeyErrors, Location, did_you_mean, invalid};
 use super::key_aliases::main_key_name;
-use super::keys::{Key, Kind, Rule, Scope, UNQUOTED_VERSION, VERSION, rules_of};
+use super::keys::{Key, Kind, Rule, Scope, rules_of};
+use super::migrate::Dialect;
 use super::role_names::role_name;
 use super::values::{Canonical, REMOVED, canonical_name, to_text};
 use super::{PUT_GET_DELETE, absolute_folder, compose};
@@ -12,12 +13,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use toml::de::DeTable;
 use toml::{Table, Value};
-
-/// The first version in which `false` has the same meaning in a role as at the top level.
-pub(super) const UNIFORM_REMOVAL_VERSION: i64 = 6;
-
-/// The first version that inherits `mixed`. An older file may extend a built-in one for a server without counters.
-const MIXED_VERSION: i64 = 6;
 
 /// The canonical values of a table, by their paths.
 #[derive(Clone, Default)]
@@ -198,18 +193,10 @@ impl Document {
             }
         }
         let written = Table::deserialize(spanned.into_deserializer()).map_err(syntax_error)?;
-        let version = written.iter().find(|(key, _)| key.eq_ignore_ascii_case("version"));
-        let version = version.and_then(|(_, value)| to_text(value)?.trim().parse::<i64>().ok());
-        // Errors in the other keys of such a file would only mislead.
-        if let Some(newer) = version.filter(|version| *version > VERSION.into()) {
-            let text = format!(
-                "the file has version {newer}, but this Schism reads only versions up to {VERSION}; install a newer Schism"
-            );
-            return Err(invalid("version", text).at(&locations["version"]));
-        }
+        let dialect = Dialect::of_file(&written).map_err(|it| it.at(&locations["version"]))?;
         let Canonical { values, mut errors, idle_removals: mut warnings } =
             Canonical::of_file(written);
-        if version >= Some(UNIFORM_REMOVAL_VERSION) {
+        if !dialect.has_weak_removal {
             errors.add(std::mem::take(&mut warnings));
         }
         let keys = Keys { values, ..Keys::default() };
@@ -241,13 +228,13 @@ impl Document {
             }
         }
         let is_built_in = matches!(self.extended.last(), Some(Base::BuiltIn(_)));
-        if is_built_in && own.keys.version() < Some(MIXED_VERSION) {
+        let dialect = own.keys.dialect();
+        if is_built_in && dialect.ignores_built_in_mixed {
             self.keys.values.remove("mixed");
         }
-        let is_uniform = own.keys.version() >= Some(UNIFORM_REMOVAL_VERSION);
         for path in own.keys.removed_paths() {
             let (table, name) = split_table(&path);
-            if table.is_empty() || is_uniform {
+            if table.is_empty() || !dialect.has_weak_removal {
                 // The keys of the system that need this one stay if a role sets it again.
                 let is_set_again = own
                     .keys
@@ -366,26 +353,6 @@ pub(super) fn split_table(path: &str) -> (&str, &str) {
 }
 
 impl Keys {
-    pub(super) fn version(&self) -> Option<i64> {
-        self.values.get("version")?.as_integer()
-    }
-
-    /// Checks that the version of an extending file does not change the meaning of these keys.
-    fn verify_version_of(&self, own: &Keys) -> Result<(), KeyErrors> {
-        let Some((base, version)) = self.version().zip(own.version()) else { return Ok(()) };
-        let is_old = |version: i64| version <= UNQUOTED_VERSION.into();
-        let mut inherited = self.values.keys().filter(|path| !own.values.contains_key(*path));
-        match inherited.find(|path| matches!(split_table(path).1, "member" | "path")) {
-            Some(path) if is_old(base) != is_old(version) => {
-                let text = format!(
-                    "`{path}` comes from a file of version {base}, in which it has another meaning; use one version"
-                );
-                Err(invalid("version", text))
-            }
-            _ => Ok(()),
-        }
-    }
-
     pub(super) fn is_set(&self, path: &str) -> bool {
         self.values.get(path).is_some_and(|value| *value != REMOVED)
     }

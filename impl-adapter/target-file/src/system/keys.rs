@@ -1,6 +1,7 @@
 //! The table of the keys of target files. Each row gives the description, the type, the scope and the inheritance of
 //! one key. The reader, the JSON Schema and the page of keys in the manual come from these rows.
 
+use super::migrate::VERSION;
 use super::search_order::FirstFolders;
 use super::{SIMULATED_NODES_MAX, workload_names};
 use crate::faults::NetworkKind;
@@ -11,12 +12,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-/// The version of the format. A key can change its meaning only under a new one.
-pub(super) const VERSION: u32 = 6;
-/// The last version in which `member` always loses its quotes, and `path` is searched after `PATH`.
-pub const UNQUOTED_VERSION: u32 = 4;
-/// The last version in which a `prepare` without placeholders runs only once.
-pub(super) const SHARED_PREPARE_VERSION: u32 = 2;
 /// Every writer has a connection, or a process if the client is a command.
 const WRITERS_MAX: i64 = 1_000;
 const COUNT_MAX: i64 = u32::MAX as i64;

@@ -2,7 +2,7 @@
 
 use super::errors::KeyErrors;
 use super::errors::table_of;
-use super::keys::{SystemKeys, UNQUOTED_VERSION};
+use super::keys::SystemKeys;
 use super::search_order::path_variable;
 use super::topology::{GroupQueries, NodeSpec, Role, Topology};
 use super::warnings::warning_levels;
@@ -20,12 +20,12 @@ impl NodeSpec {
     fn resolve(
         source: &NodeSource,
         role: &str,
-        system: &SystemKeys,
+        whole: &Source,
         errors: &mut KeyErrors,
     ) -> NodeSpec {
-        let file = &source.keys;
+        let (file, system) = (&source.keys, &whole.keys);
         let template = |key, text| file.template(key, text);
-        let keeps_quotes = system.version.is_none_or(|version| version > UNQUOTED_VERSION);
+        let keeps_quotes = !whole.dialect().unquotes_member;
         let judge =
             errors.or_default(if file.is_hosted() { Ok(None) } else { system.judge_command(file) });
         let leads = errors.or_default(file.command_or_probe("leads", &file.leads));
@@ -103,7 +103,7 @@ fn resolve_roles(system: &Source, errors: &mut KeyErrors) -> Vec<Role> {
     for (name, source) in &system.roles {
         let mut resolve = |source: &NodeSource, table: &str| {
             let mut own = KeyErrors::default();
-            let spec = NodeSpec::resolve(source, name, &system.keys, &mut own);
+            let spec = NodeSpec::resolve(source, name, system, &mut own);
             errors.add(own.within(table));
             errors.add(spec.verify(&system.keys, errors).within(table));
             Arc::new(spec)

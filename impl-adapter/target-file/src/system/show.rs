@@ -1,12 +1,11 @@
 //! Prints a target file in its resolved form, for `schism show`: with all inherited keys and defaults, in their
 //! canonical spelling, and without secrets.
 
-use super::document::{Document, Keys, Lookup, UNIFORM_REMOVAL_VERSION, split_table};
+use super::document::{Document, Keys, Lookup, split_table};
 use super::errors::{KeyErrors, invalid};
-use super::keys::{SYSTEM_KEYS, UNQUOTED_VERSION, VERSION};
+use super::keys::SYSTEM_KEYS;
 use super::search_order::anchor_folders;
-use super::values::REMOVED;
-use super::{Topology, absolute_folder};
+use super::{OlderMeaning, Topology, absolute_folder};
 use schism::Error;
 use schism_core::quote;
 use schism_core::secrets::{Secrets, is_secret_name};
@@ -46,9 +45,9 @@ pub fn show(
 fn print(mut document: Document, topology: &Topology, folder: &Path) -> (String, Value, KeyErrors) {
     let mut warnings = document.locate(&document.warnings);
     let mut warn = |text: String| warnings.add(KeyErrors::new("", text));
-    if let Some(meaning) = topology.older_meaning() {
+    if let Some(OlderMeaning { version, difference, .. }) = topology.older_meaning() {
         warn(format!(
-            "the file has no version; write `version = {UNQUOTED_VERSION}` if it expects that {meaning}"
+            "the file has no version; write `version = {version}` if it expects that {difference}"
         ));
     }
     if let Err(error) = topology.verify_installed() {
@@ -68,10 +67,7 @@ fn print(mut document: Document, topology: &Topology, folder: &Path) -> (String,
     let keys = &mut document.keys;
     keys.add_defaults(SYSTEM_KEYS.iter());
     keys.rebase_paths(folder);
-    let has_old_removal =
-        keys.values.iter().any(|(path, value)| path.contains(".upgraded.") && *value == REMOVED);
-    let latest = if has_old_removal { UNIFORM_REMOVAL_VERSION - 1 } else { VERSION.into() };
-    let version = keys.values.remove("version").unwrap_or(latest.into());
+    let version = keys.take_version();
     let (written, mut values) = (keys.nested(), keys.nested());
     let secrets = topology.secrets_with(&[]);
     values.iter_mut().for_each(|(name, value)| hide(name, value, &secrets));

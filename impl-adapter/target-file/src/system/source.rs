@@ -3,12 +3,9 @@
 
 use super::absolute_folder;
 use super::containers::RoleContainer;
-use super::document::{Base, Document, Keys, Lookup, UNIFORM_REMOVAL_VERSION, split_table};
+use super::document::{Base, Document, Keys, Lookup, split_table};
 use super::errors::{KeyError, KeyErrors, did_you_mean, invalid, missing, table_of};
-use super::keys::{
-    Key, RoleKeys, Rule, SHARED_PREPARE_VERSION, SYSTEM_KEYS, Scope, SystemKeys, UNQUOTED_VERSION,
-    rules_of,
-};
+use super::keys::{Key, RoleKeys, Rule, SYSTEM_KEYS, Scope, SystemKeys, rules_of};
 use super::search_order::{FirstFolders, anchor_folders};
 use super::test_folder::{TestFolder, TestImage};
 use super::values::{REMOVED, find_missing};
@@ -203,6 +200,7 @@ impl Document {
         system: &SystemKeys,
         folder: &Path,
     ) -> NodeSource {
+        let dialect = self.keys.dialect();
         let mut changes = keys.split_off("upgraded.");
         changes.values.remove("");
         let has_parts = !name.is_empty() || !changes.values.is_empty();
@@ -235,7 +233,7 @@ impl Document {
                 keys.path.as_ref().map(|it| anchor_folders(it, &keys.scope_of("path").here));
             errors.check(keys.define_ports());
             system.define_settings(&mut keys, &mut errors);
-            if system.version.is_some_and(|version| version <= SHARED_PREPARE_VERSION) {
+            if dialect.shares_constant_preparation {
                 keys.prepare_once |= matches!(keys.prepare(), Ok(Some(it)) if it.is_constant());
             }
             self.warnings.add(errors.or_default(keys.resolve_shared_preparation()).within(table));
@@ -298,9 +296,7 @@ impl Source {
                 .map(KeyError::to_string)
                 .collect(),
         };
-        if let Some(version) = source.keys.version {
-            source.set_version(version);
-        }
+        source.migrate_path();
         if document.errors.0.is_empty() {
             document.errors.check(source.join_containers());
         }
@@ -326,21 +322,6 @@ impl Source {
         self.roles.iter_mut().flat_map(|(_, role)| {
             std::iter::once(&mut *role.keys).chain(role.upgraded.as_mut().map(|it| &mut *it.keys))
         })
-    }
-
-    pub fn set_version(&mut self, version: u32) {
-        self.keys.version = Some(version);
-        if version <= UNQUOTED_VERSION {
-            self.put_path_last();
-        }
-    }
-
-    /// Lets `path` come last for tests, and in a file without roles and versions, as old saved failures need it.
-    pub fn put_path_last(&mut self) {
-        self.test_path = None;
-        for keys in self.role_keys_mut().filter(|keys| keys.first_folders == FirstFolders::Own) {
-            keys.first_folders = FirstFolders::None;
-        }
     }
 
     /// Replaces each folder that `{here}` stands for by an alias, and returns those.
@@ -381,7 +362,7 @@ fn keys_of_role(top: &Keys, own: &Keys, is_served: bool) -> Keys {
     }
     defaults.values.entry("nodes").or_insert(1.into());
     let mut keys = defaults.overridden_by(own);
-    if top.version() >= Some(UNIFORM_REMOVAL_VERSION) {
+    if !top.dialect().has_weak_removal {
         let at_upgrade = own.removed_paths().into_iter().filter(|it| it.starts_with("upgraded."));
         keys.values.extend(at_upgrade.map(|path| (path, REMOVED)));
     }

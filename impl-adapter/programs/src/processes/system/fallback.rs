@@ -1,7 +1,7 @@
 //! Runs target files that have no `version`. `member` and `path` changed their meaning before that key existed, so a
 //! trial decides which meaning such a file expects.
 
-use super::{System, Topology, UNQUOTED_VERSION};
+use super::{OlderMeaning, System};
 use schism::check::Check;
 use schism::internal::TimeRequest;
 use schism::{Nemesis, Schedule};
@@ -23,16 +23,13 @@ impl System {
         let meaning = self.topology.older_meaning()?;
         let time = time.or(self.topology.time);
         let error = self.try_setup(time).err()?;
-        let mut source = self.topology.source.clone();
-        source.set_version(UNQUOTED_VERSION);
-        let network_obstacle = self.topology.network_obstacle.clone();
-        let topology = Topology { network_obstacle, ..Topology::from_source(&source).ok()? };
-        let older = System { topology, ..self.clone() };
+        let older = System { topology: meaning.resolve()?, ..self.clone() };
         older.try_setup(time).ok()?;
+        let OlderMeaning { version, difference, .. } = meaning;
         warn(&format!(
-            "the target file has no version, and runs as version {UNQUOTED_VERSION}, in which {meaning}.\n\
+            "the target file has no version, and runs as version {version}, in which {difference}.\n\
              With the latest version, {}\n\
-             To pin the older one, add this line at the top of the file:\n  version = {UNQUOTED_VERSION}",
+             To pin the older one, add this line at the top of the file:\n  version = {version}",
             error.lines().next().unwrap_or_default()
         ));
         Some(older)
