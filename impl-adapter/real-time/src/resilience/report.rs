@@ -1,18 +1,13 @@
 //! The results of the trials as plain data, which is saved as JSON or printed as a table.
 
+use super::migrate::{self, VERSION};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
-/// Version of the JSON format. Increase it if the meaning of a field changes.
-pub(super) const VERSION: u32 = 1;
-
 /// The share of trials in which a service should degrade gracefully.
 pub const GRACEFUL_TARGET: f64 = 0.85;
-
-/// Begins the error of a trial whose deviation a stall of the host explains.
-pub(super) const INCONCLUSIVE: &str = "inconclusive: ";
 
 /// The observations of a trial.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -76,7 +71,7 @@ pub struct Criterion {
 }
 
 /// How a client came back after a failure of its network.
-#[derive(Clone, Copy, PartialEq, Debug, Serialize)]
+#[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Recovery {
     /// When the failure began, counted from the start of the trial.
@@ -88,7 +83,6 @@ pub struct Recovery {
     pub attempts: u64,
 }
 
-// A result keeps its recovery as a criterion, because a new field would break programs that build a `TrialResult`.
 impl Recovery {
     pub(super) fn criterion(&self) -> Criterion {
         let Recovery { lost_at_ms, recovery_ms, attempts } = self;
@@ -98,33 +92,6 @@ impl Recovery {
             held: recovery_ms.is_some(),
         }
     }
-
-    fn among(criteria: &[Criterion]) -> Option<Recovery> {
-        let (lost, rest) = criteria.last()?.what.strip_prefix("lost at ")?.split_once(" ms, ")?;
-        let (back, attempts) = rest.split_once(", attempts: ")?;
-        let recovery_ms = back.split(' ').find_map(|word| word.parse().ok());
-        Some(Recovery {
-            lost_at_ms: lost.parse().ok()?,
-            recovery_ms,
-            attempts: attempts.parse().ok()?,
-        })
-    }
-}
-
-/// The JSON keys that [`TrialResult::criteria`] fills.
-#[derive(Serialize, Deserialize)]
-struct CriteriaKeys {
-    criteria: Vec<Criterion>,
-    #[serde(skip_deserializing)]
-    recovery: Option<Recovery>,
-}
-
-fn write_criteria<S: serde::Serializer>(criteria: &[Criterion], to: S) -> Result<S::Ok, S::Error> {
-    CriteriaKeys { criteria: criteria.to_vec(), recovery: Recovery::among(criteria) }.serialize(to)
-}
-
-fn read_criteria<'a, D: serde::Deserializer<'a>>(from: D) -> Result<Vec<Criterion>, D::Error> {
-    CriteriaKeys::deserialize(from).map(|keys| keys.criteria)
 }
 
 /// The result of one trial of one service.
@@ -139,6 +106,8 @@ pub struct TrialResult {
     pub service: String,
     /// Whether all flags were as expected and all criteria were met.
     pub passed: bool,
+    #[serde(default, rename = "inconclusive")]
+    pub(super) is_inconclusive: bool,
     /// Duration in milliseconds.
     pub duration_ms: f64,
     /// The observed flags.
@@ -146,8 +115,10 @@ pub struct TrialResult {
     /// The expected flags.
     pub expected: Flags,
     /// Further requirements.
-    #[serde(flatten, serialize_with = "write_criteria", deserialize_with = "read_criteria")]
     pub criteria: Vec<Criterion>,
+    /// The slowest recovery. The trial with many clients measures none.
+    #[serde(default)]
+    pub recovery: Option<Recovery>,
     /// Attempts after the first one, over all calls.
     pub retries: u64,
     /// Operations that were queued because they could not be delivered.
@@ -221,21 +192,7 @@ impl Report {
     /// # Errors
     /// The file cannot be read, isn't a report, or has the version of a later release.
     pub fn read(file: &Path) -> io::Result<Report> {
-        #[derive(Deserialize)]
-        struct Versioned {
-            version: std::num::NonZeroU64,
-        }
-        let invalid = |text: String| io::Error::new(io::ErrorKind::InvalidData, text);
-        let foreign = |error| invalid(format!("this is not a resilience report: {error}"));
-        let text = fs::read_to_string(file)?;
-        let text = text.trim_start_matches('\u{feff}');
-        // The fields of another version may parse and mean something else.
-        let Versioned { version } = serde_json::from_str(text).map_err(foreign)?;
-        if version.get() > VERSION.into() {
-            let text = format!("it has version {version}, which needs a later release of Schism");
-            return Err(invalid(text));
-        }
-        serde_json::from_str(text).map_err(foreign)
+        migrate::parse(&schism_base::text::read_text(file)?)
     }
 
     /// Whether all trials passed and the target was met.
@@ -253,16 +210,11 @@ impl Report {
 }
 
 impl TrialResult {
-    /// The slowest recovery of the trial. The trial with many clients measures none.
+    /// Whether it did not pass, but the host stalled for so long that the service may be correct. The JSON key is
+    /// `inconclusive`.
     #[must_use]
-    pub fn recovery(&self) -> Option<Recovery> {
-        Recovery::among(&self.criteria)
-    }
-
-    /// Whether it did not pass, but the host stalled for so long that the service may be correct.
-    #[must_use]
-    pub fn is_inconclusive(&self) -> bool {
-        self.error.as_ref().is_some_and(|error| error.starts_with(INCONCLUSIVE))
+    pub const fn is_inconclusive(&self) -> bool {
+        self.is_inconclusive
     }
 
     /// Whether the trial passed with graceful degradation.
@@ -302,7 +254,7 @@ pub fn table(report: &Report) -> String {
     }
     let mut service = "";
     for test in &report.tests {
-        let Some(recovery) = test.recovery() else { continue };
+        let Some(recovery) = test.recovery else { continue };
         if std::mem::replace(&mut service, &test.service) != test.service {
             line(&mut text, &format!("\n  {service}: the slowest recovery of each trial"));
         }
@@ -316,8 +268,7 @@ pub fn table(report: &Report) -> String {
     }
     for test in report.tests.iter().filter(|test| !test.passed) {
         let error = test.error.as_deref().unwrap_or("no reason was given");
-        let word = failure_word(test.is_inconclusive());
-        let error = error.trim_start_matches(INCONCLUSIVE);
+        let word = failure_word(test.is_inconclusive);
         line(&mut text, &format!("\n  {word}  {}, {}\n          {error}", test.service, test.name));
     }
     if !report.passed() {
@@ -362,7 +313,7 @@ fn row(text: &mut String, test: &TrialResult) {
     let failed = if test.passed {
         String::new()
     } else {
-        format!("  {}", failure_word(test.is_inconclusive()))
+        format!("  {}", failure_word(test.is_inconclusive))
     };
     let row = format!(
         "    {kind:<15} {seconds:>5.2}  {flags} {before:>7} {during:>6} {after:>6} {:>7}{failed}",

@@ -1,6 +1,6 @@
 //! The trials: which faults each of them injects, and what it requires of a service or a client.
 
-use super::report::{Criterion, Flags, INCONCLUSIVE, Recovery, TrialResult, milliseconds};
+use super::report::{Criterion, Flags, Recovery, TrialResult, milliseconds};
 use super::trial_connection::{
     Network, OpenResources, TENTH, TrialClient, TrialConnection, totals,
 };
@@ -62,27 +62,28 @@ pub(super) async fn run<C: TrialClient, F: Future<Output = Result<C>>>(
         stall = spawn_blocking(explain_slow_work).await.ok().flatten();
     }
     let stall = stall.filter(|_| !trial.flags.data_lost);
-    let error = error.map(|error| {
-        stall.map_or(error.clone(), |stall| format!("{INCONCLUSIVE}{error}, but {stall}"))
-    });
+    let is_inconclusive = error.is_some() && stall.is_some();
+    let error =
+        error.map(|error| stall.map_or(error.clone(), |stall| format!("{error}, but {stall}")));
     let (_, counters) = totals(&connections);
     if !matches!(kind, TrialKind::Cascade | TrialKind::ManyClients) {
         connections.truncate(1);
     }
     let recoveries = connections.iter().flat_map(|connection| &connection.recoveries);
     let time = |recovery: &Recovery| recovery.recovery_ms.unwrap_or(f64::INFINITY);
-    trial
-        .criteria
-        .extend(recoveries.max_by(|a, b| time(a).total_cmp(&time(b))).map(Recovery::criterion));
+    let recovery = recoveries.max_by(|a, b| time(a).total_cmp(&time(b))).copied();
+    trial.criteria.extend(recovery.as_ref().map(Recovery::criterion));
     TrialResult {
         name: kind.title().to_owned(),
         kind: kind.word().to_owned(),
         service: service.to_owned(),
         passed: error.is_none(),
+        is_inconclusive,
         duration_ms: milliseconds(took),
         flags: trial.flags,
         expected,
         criteria: trial.criteria,
+        recovery,
         retries: counters.retries,
         queued: counters.queued,
         delivered: counters.delivered,
