@@ -7,8 +7,9 @@ mod telling_lines;
 use crate::{lock, printable};
 use schism::internal::env_var;
 use schism_core::secrets::Secrets;
-use schism_linux_node::Defect;
+use schism_linux_node::{Defect, OutputScanner};
 use schism_real_time::runner::program_watch::START_MARK;
+use schism_target_file::system::FatalLog;
 use std::fs::{self, File};
 use std::io::{Error, Read, Result, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
@@ -82,6 +83,12 @@ pub(crate) fn has_output(log: &str) -> bool {
 /// The output since the last start of a node.
 fn last_life(text: &str) -> &str {
     text.rsplit(START_MARK).next().unwrap_or_default()
+}
+
+/// The scanner for one life of a node.
+pub(crate) fn scanner_of(patterns: &FatalLog) -> OutputScanner {
+    let patterns = patterns.clone();
+    OutputScanner::with_fatal_lines(move |line| patterns.matches(line))
 }
 
 /// The lines since the last start of a node that say most about its end.

@@ -1,7 +1,7 @@
 //! The names and arguments of the disturbances that real processes can have.
 
 use schism_core::fault::HostFault;
-use schism_files_tracer::CallError;
+use schism_files_core::CallError;
 use std::ops::RangeInclusive;
 
 /// The disturbance that fills a disk to a percentage.

@@ -7,16 +7,16 @@ mod names;
 #[cfg(test)]
 mod tests;
 
+use crate::tools::ContainerTools;
 use archive::{Archive, Summary};
 use schism::internal::env_var;
-use schism_linux_kernel::ImageRoot;
+use schism_linux_types::ImageRoot;
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{Error, Result, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 
 /// The folder beside a target file in which names are looked up first.
 pub const IMAGE_FOLDER: &str = "images";
@@ -113,16 +113,6 @@ fn with_path(path: &Path, error: &Error) -> Error {
     Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
-/// Runs an engine, and returns its output or its last error.
-fn ask_engine(engine: &str, arguments: &[&str]) -> Result<String> {
-    let output = Command::new(engine).args(arguments).stdin(Stdio::null()).output()?;
-    if output.status.success() {
-        return Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned());
-    }
-    let errors = String::from_utf8_lossy(&output.stderr);
-    Err(Error::other(crate::printable(errors.trim().lines().last().unwrap_or("it failed"))))
-}
-
 /// The folder with the unpacked images, each under its digest.
 pub struct Store(PathBuf);
 
@@ -170,7 +160,7 @@ impl Store {
     }
 
     /// The image that the key `image` names in a file in the folder `here`.
-    pub fn find(&self, name: &str, here: &Path) -> Result<Image> {
+    pub fn find(&self, name: &str, here: &Path, tools: &dyn ContainerTools) -> Result<Image> {
         let path = here.join(name.strip_prefix("{here}/").unwrap_or(name));
         let mut export = None;
         let (origin, digest) = if names::is_path(name) || path.join(archive::LAYOUT_FILE).is_file()
@@ -180,7 +170,7 @@ impl Store {
         } else if let Some((path, digest)) = self.find_in_folder(name, &here.join(IMAGE_FOLDER))? {
             (Some(path), digest)
         } else {
-            let (digest, command) = self.save_from_engine(name, here)?;
+            let (digest, command) = self.save_from_engine(name, here, tools)?;
             let folder = here.canonicalize()?.join(IMAGE_FOLDER);
             export = Some((folder.join(names::file_name(name)), command));
             (None, digest)
@@ -286,7 +276,12 @@ impl Store {
     }
 
     /// Unpacks an image that Docker or Podman has, and returns its digest and the command that prints it. Nothing is pulled.
-    fn save_from_engine(&self, name: &str, here: &Path) -> Result<(String, Vec<String>)> {
+    fn save_from_engine(
+        &self,
+        name: &str,
+        here: &Path,
+        tools: &dyn ContainerTools,
+    ) -> Result<(String, Vec<String>)> {
         if !names::is_valid(name) {
             return Err(Error::other(format!(
                 "`{}` is neither a file nor the name of an image",
@@ -295,7 +290,9 @@ impl Store {
         }
         let mut answers = String::new();
         for engine in ENGINES {
-            let id = match ask_engine(engine, &["image", "inspect", "--format", "{{.Id}}", name]) {
+            let id = match tools
+                .ask_engine(engine, &["image", "inspect", "--format", "{{.Id}}", name])
+            {
                 Ok(id) => id,
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
                 Err(error) => {
@@ -306,7 +303,8 @@ impl Store {
             let save = || {
                 let folder = tempfile::tempdir_in(&self.0)?;
                 let file = folder.path().join("image.tar");
-                let saved = ask_engine(engine, &["save", "--output", &file.to_string_lossy(), &id]);
+                let saved =
+                    tools.ask_engine(engine, &["save", "--output", &file.to_string_lossy(), &id]);
                 saved.map_err(|error| {
                     Error::other(format!("{engine} cannot save `{name}`: {error}"))
                 })?;

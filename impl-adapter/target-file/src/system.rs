@@ -36,16 +36,18 @@ mod start_date;
 mod streams;
 mod test_folder;
 mod topology;
-mod used_files;
 mod values;
 mod variations;
 mod warnings;
 
 pub use actions::{Actions, OperatorAction};
 pub use client_kind::{ClientKind, EtcdOptions, Login, NatsOptions, PostgresOptions, RedisOptions};
+pub use compose::{is_compose_file, is_json};
 pub use containers::RoleContainer;
 pub use dependencies::{Condition, HealthTiming};
+pub use document::Base;
 pub use facts::{FactPatterns, MatchedPatterns, MembershipClaim};
+pub use fatal_log::FatalLog;
 pub use members::Query;
 pub use migrate::OlderMeaning;
 pub use own_model::JudgeCommand;
@@ -61,6 +63,7 @@ pub use topology::{COMMAND_MAX, Group, GroupOrigin, NodeSpec, Role, Topology, is
 use super::faults::NetworkKind;
 use super::faults::impossible_fault;
 use super::template::{PLACEHOLDERS, Scope, Template, is_name};
+use crate::tools::ContainerTools;
 use document::{Document, Lookup};
 use errors::{KeyErrors, did_you_mean, invalid};
 use hyper::header::HeaderName;
@@ -441,14 +444,23 @@ impl SystemKeys {
 
 impl Topology {
     /// Parses the content of a target file in this folder. It can extend one of the `known` files.
-    pub fn parse_in(folder: &Path, text: &str, known: &[(&str, &str)]) -> Result<Topology, Error> {
-        let lookup = Lookup { known, folder, chain: &[] };
+    pub fn parse_in(
+        folder: &Path,
+        text: &str,
+        known: &[(&str, &str)],
+        tools: &dyn ContainerTools,
+    ) -> Result<Topology, Error> {
+        let lookup = Lookup { known, folder, chain: &[], tools };
         Ok(Topology::from_document(&mut lookup.read("", text)?, lookup)?)
     }
 
     /// Reads a target file or a Compose file.
-    pub fn read(path: &Path, known: &[(&str, &str)]) -> Result<Topology, Error> {
-        let lookup = Lookup { known, folder: path.parent().unwrap_or(path), chain: &[] };
+    pub fn read(
+        path: &Path,
+        known: &[(&str, &str)],
+        tools: &dyn ContainerTools,
+    ) -> Result<Topology, Error> {
+        let lookup = Lookup { known, folder: path.parent().unwrap_or(path), chain: &[], tools };
         Ok(Topology::from_document(&mut lookup.read_file(path)?, lookup)?)
     }
 

@@ -3,6 +3,7 @@
 mod corrupt;
 mod events;
 mod process;
+pub(super) mod used_files;
 
 use super::system::{JudgeCommand, Topology};
 use super::workload::Workload;
@@ -20,11 +21,11 @@ use schism_core::secrets::{mask_of_value, without_digests};
 use schism_recording::observation::{Observation, observe};
 use schism_recording::trace::{End, JUDGE_PROPERTY};
 use schism_search::any_node::{AnyNode, AnySpec, restore};
-use schism_target_file::judge_files::Invocation;
 use schism_target_file::template::Values;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
+use used_files::Invocation;
 
 /// The message with which a judge passes a run that has nothing for its model.
 const NOTHING_TO_JUDGE: &str = "nothing to judge";

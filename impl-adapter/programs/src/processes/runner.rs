@@ -5,7 +5,7 @@ use super::judge::Judge;
 use super::links::{self, NetworkKind};
 use super::machine;
 use super::simulated::SimulatedProcesses;
-use super::system::{System, Topology};
+use super::system::{System, Topology, UsedFiles};
 use super::workload::{ErasedWorkload, Workload};
 use super::{Process, SimulatedProcess};
 use crate::folder::new_folder;
@@ -212,7 +212,7 @@ fn with_both_times<W: Workload>(
     let programs = Arc::clone(&shared);
     let mut check =
         check.with_programs(move || programs.program_files()).with_images(&system.images());
-    check.subject.set_sources(system.clone());
+    check.subject.set_sources(UsedFiles(system.clone()));
     check.with_virtual_time(SimulatedProcesses::new::<W>(shared, judge))
 }
 

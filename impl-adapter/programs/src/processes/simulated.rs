@@ -33,9 +33,8 @@ use schism_core::fault::{
 };
 use schism_core::run_options::RunOptions;
 use schism_core::schedule::Action;
-use schism_linux_kernel::{
-    ASSERTION_FILE, Alias, Boot, IS_SUPPORTED, JobRoot, Limits, Machine, server_ports,
-};
+use schism_linux_kernel::{ASSERTION_FILE, Boot, IS_SUPPORTED, Limits, Machine, server_ports};
+use schism_linux_types::{Alias, JobRoot};
 use schism_recording::scrape::{CPU_SECONDS, MEMORY_BYTES};
 use schism_search::any_node::AnyOp;
 use schism_search::saved_failure::TimeKind;

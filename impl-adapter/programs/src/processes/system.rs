@@ -1,13 +1,17 @@
 //! The public type of a target file. The crate `schism-target-file` reads the file.
 
 mod fallback;
+mod tools;
+mod used_files;
 
 pub(super) use schism_target_file::system::*;
+pub(super) use used_files::UsedFiles;
 
 use super::links::{self, NetworkKind};
 use schism::Error;
 use schism_search::saved_failure::TimeKind;
 use std::path::Path;
+use tools::InstalledTools;
 
 /// A system whose nodes are processes, as a target file describes it.
 #[derive(Clone, Debug)]
@@ -35,7 +39,7 @@ impl System {
     /// # Errors
     /// As for [`System::parse`].
     pub fn parse_in(folder: &Path, text: &str, known: &[(&str, &str)]) -> Result<System, Error> {
-        Topology::parse_in(folder, text, known).map(System::new)
+        Topology::parse_in(folder, text, known, &InstalledTools).map(System::new)
     }
 
     fn new(topology: Topology) -> System {
@@ -48,7 +52,7 @@ impl System {
     /// # Errors
     /// It cannot be read, or as for [`System::parse`].
     pub fn read(path: impl AsRef<Path>, known: &[(&str, &str)]) -> Result<System, Error> {
-        Topology::read(path.as_ref(), known).map(System::new)
+        Topology::read(path.as_ref(), known, &InstalledTools).map(System::new)
     }
 
     /// A JSON Schema (draft 7) of target files, for editors. It refers to no other document.
@@ -67,7 +71,7 @@ impl System {
         path: &Path,
         known: &[(&str, &str)],
     ) -> (Result<String, Error>, serde_json::Value) {
-        show(path, known, |topology| {
+        show(path, known, &InstalledTools, |topology| {
             let mut check =
                 System::new(topology).check_in_both_times(|_| Vec::new(), |_| Vec::new());
             check.set_time(TimeKind::Virtual);

@@ -3,7 +3,7 @@
 use super::compression::{decompress, is_compressed};
 use super::layers::{SIZE_MAX, too_large};
 use super::sha256;
-use schism_linux_kernel::follow_links;
+use schism_linux_types::follow_links;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::collections::BTreeMap;
 use std::fs::File;

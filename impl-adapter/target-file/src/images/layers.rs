@@ -3,7 +3,7 @@
 
 use super::compression::decompress;
 use super::to_hex;
-use schism_linux_kernel::{ImageFile, ImageRoot, Listing, follow_links};
+use schism_linux_types::{ImageFile, ImageRoot, Listing, follow_links};
 use sha2::{Digest, Sha256};
 use std::cell::Cell;
 use std::collections::BTreeMap;

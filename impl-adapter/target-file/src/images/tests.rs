@@ -1,7 +1,7 @@
 //! Tests of unpacking, with archives that are written here.
 
 use super::*;
-use schism_linux_kernel::ImageFile;
+use schism_linux_types::ImageFile;
 use serde_json::json;
 use tar::EntryType;
 use tempfile::TempDir;
@@ -68,8 +68,11 @@ fn find(file: &str, content: &[u8], name: &str) -> (TempDir, Result<Image>) {
     let here = tempfile::tempdir().expect("there is room");
     fs::create_dir(here.path().join(IMAGE_FOLDER)).expect("there is room");
     fs::write(here.path().join(IMAGE_FOLDER).join(file), content).expect("there is room");
-    let image =
-        Store::at(here.path().join("store")).expect("there is room").find(name, here.path());
+    let image = Store::at(here.path().join("store")).expect("there is room").find(
+        name,
+        here.path(),
+        &crate::tools::NoTools,
+    );
     (here, image)
 }
 

@@ -8,7 +8,7 @@ mod reader;
 #[cfg(test)]
 mod tests;
 
-pub(super) use reader::{inputs_of, is_compose_file, programs_for};
+pub use reader::{is_compose_file, is_json};
 
 use super::container_keys::{NO_CHECK, health_command, literal_command};
 use super::dependencies::HealthTiming;
@@ -16,9 +16,10 @@ use super::errors::KeyErrors;
 use super::role_names::role_name;
 use crate::images::IMAGE_FOLDER;
 use crate::template::escape;
+use crate::tools::ContainerTools;
 use keys::{Level, Treatment, is_set};
 use project::{HealthCheck, Others, Project, Scalar};
-use reader::{is_json, read_project};
+use reader::read_project;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -44,8 +45,9 @@ pub(super) struct Translation {
     pub warnings: KeyErrors,
 }
 
-pub(super) fn read(path: &Path) -> Result<Translation, KeyErrors> {
-    let (project, warnings) = read_project(path).map_err(|error| KeyErrors::new("", error))?;
+pub(super) fn read(path: &Path, tools: &dyn ContainerTools) -> Result<Translation, KeyErrors> {
+    let (project, warnings) =
+        read_project(path, tools).map_err(|error| KeyErrors::new("", error))?;
     let mut translation = translate(&project, path.parent().unwrap_or(path))?;
     let overrides = ["override.yaml", "override.yml"].map(|ending| path.with_extension(ending));
     for file in overrides.iter().filter(|file| !is_json(path) && file.is_file()) {

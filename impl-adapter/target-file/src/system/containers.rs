@@ -11,8 +11,9 @@ use super::{NodeSource, NodeSpec, Source, Topology, absolute_folder, invalid};
 use crate::images::{Image, Store};
 use crate::search_path::STANDARD_PATH;
 use crate::sources::{files_below, read_text};
+use crate::tools::ContainerTools;
 use network::Endpoint;
-use schism_linux_kernel::{Base, Container, ImageFile, User};
+use schism_linux_types::{Base, Container, ImageFile, User};
 use std::path::{Path, PathBuf};
 
 /// The names of the signals from 1 on; see signal(7).
@@ -133,19 +134,25 @@ impl RoleContainer {
     pub(super) fn of_nodes(
         keys: &mut Keys,
         folder: &Path,
+        tools: &dyn ContainerTools,
     ) -> Result<Option<RoleContainer>, KeyErrors> {
-        let container = RoleContainer::read(keys, folder)?;
+        let container = RoleContainer::read(keys, folder, tools)?;
         container.iter().try_for_each(|container| keys.take_commands_from(&container.image))?;
         Ok(container)
     }
 
-    pub(super) fn read(keys: &Keys, folder: &Path) -> Result<Option<RoleContainer>, KeyErrors> {
+    pub(super) fn read(
+        keys: &Keys,
+        folder: &Path,
+        tools: &dyn ContainerTools,
+    ) -> Result<Option<RoleContainer>, KeyErrors> {
         if !keys.values.contains_key("image") {
             return Ok(None);
         }
         let own: ContainerKeys = keys.deserialize();
-        let image = Store::of_user()
-            .and_then(|store| store.find(own.image.trim(), &keys.folder_of("image", folder)));
+        let image = Store::of_user().and_then(|store| {
+            store.find(own.image.trim(), &keys.folder_of("image", folder), tools)
+        });
         let image = image.map_err(|error| invalid("image", error))?;
         let settings = &image.settings;
         let chosen = |own: &Option<String>, of_image: &Option<String>, usual: &str| {
@@ -265,7 +272,7 @@ impl Topology {
     }
 
     /// The archives of the images, the files of their layouts, and the links to their folders.
-    pub(super) fn image_files(&self) -> Vec<PathBuf> {
+    pub fn image_files(&self) -> Vec<PathBuf> {
         let origins = self.containers().into_iter().filter_map(|own| own.image.origin.clone());
         let files = origins.flat_map(|origin| {
             let link = origin.parent().filter(|folder| folder.is_symlink()).map(Path::to_owned);
@@ -275,14 +282,14 @@ impl Topology {
     }
 
     /// The sources of all bind mounts.
-    pub(super) fn bound_files(&self) -> impl Iterator<Item = &PathBuf> {
+    pub fn bound_files(&self) -> impl Iterator<Item = &PathBuf> {
         let mounts = self.containers().into_iter().flat_map(|own| &own.container.mounts);
         mounts
             .filter_map(|mount| if let Base::Host(real) = &mount.base { Some(real) } else { None })
     }
 
     /// The real files that containers get as secrets.
-    pub(super) fn secret_files(&self) -> Vec<&Path> {
+    pub fn secret_files(&self) -> Vec<&Path> {
         let mounts = self.containers().into_iter().flat_map(|own| &own.container.mounts);
         let secrets = mounts.filter_map(|mount| match &mount.base {
             Base::Host(real) if mount.path.contains(SECRETS_FOLDER) => Some(real.as_path()),

@@ -4,7 +4,6 @@
 //! If in doubt, a key or a file belongs to the system. The digests have no paths, so a project can move.
 
 use super::{NodeSpec, TestFolder, Topology};
-use crate::lock;
 use crate::sources::{files_below, read_text, with_mentioned_neighbours};
 use crate::template::Template;
 use schism::seed::Seed;
@@ -14,7 +13,7 @@ use serde::Serialize;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::{Mutex, PoisonError};
 use std::time::SystemTime;
 
 /// The keys that change no service, besides those that begin with `client` or `judge`.
@@ -72,7 +71,8 @@ fn content_digest(path: &Path) -> Option<u64> {
     // The kernel's own files have the size 0, and can differ at each read.
     let data = path.metadata().ok().filter(|data| data.is_file() && data.len() > 0)?;
     let stamp = (path.to_owned(), data.len(), data.modified().ok());
-    *lock(&KNOWN).entry(stamp).or_insert_with(|| Some(ProgramFile::read(path)?.digest.0))
+    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    *known.entry(stamp).or_insert_with(|| Some(ProgramFile::read(path)?.digest.0))
 }
 
 /// Adds each key that has a value to its part. A later release can then add keys without changing the digests.
@@ -106,8 +106,8 @@ impl NodeSpec {
 }
 
 impl Topology {
-    /// In simulation, the system also has all files that its programs have opened while they first started.
-    pub(super) fn system_digests(&self, is_virtual: bool) -> SystemDigests {
+    /// `setup_files` are those that the programs have opened while they first started. Only a simulation knows them.
+    pub fn system_digests(&self, setup_files: impl IntoIterator<Item = PathBuf>) -> SystemDigests {
         let (mut system, mut checks) = (Part::default(), Part::default());
         divide_keys("", &self.source.keys, [&mut system, &mut checks]);
         for role in &self.roles {
@@ -115,6 +115,7 @@ impl Topology {
                 divide_keys(&role.name, &spec.source.keys, [&mut system, &mut checks]);
                 system.files.extend(spec.own_program_files(&|it| !spec.is_check(it)));
                 checks.files.extend(spec.own_program_files(&|it| spec.is_check(it)));
+                // Stored digests depend on the `Debug` output of a mount.
                 let container = spec.container().map(|it| (&it.image.digest, &it.container.mounts));
                 system.keys.extend(container.map(|it| format!("{it:?}")));
             }
@@ -129,9 +130,7 @@ impl Topology {
             part.files = with_mentioned_neighbours(std::mem::take(&mut part.files));
         }
         checks.files.retain(|file| !system.files.contains(file));
-        if is_virtual {
-            system.files.extend(schism_linux_kernel::setup_files());
-        }
+        system.files.extend(setup_files);
         let here = self.source.here();
         SystemDigests { system: system.digest(here), checks: checks.digest(here) }
     }

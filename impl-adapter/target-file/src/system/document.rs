@@ -7,6 +7,7 @@ use super::migrate::Dialect;
 use super::role_names::role_name;
 use super::values::{Canonical, REMOVED, canonical_name, to_text};
 use super::{PUT_GET_DELETE, absolute_folder, compose};
+use crate::tools::ContainerTools;
 use schism_core::secrets::Secrets;
 use serde::de::{Deserialize, DeserializeOwned, IntoDeserializer};
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,7 +44,7 @@ pub(super) struct Document {
 
 /// A file that `extends` names.
 #[derive(Clone)]
-pub(super) enum Base {
+pub enum Base {
     BuiltIn(String),
     File(PathBuf),
 }
@@ -56,6 +57,7 @@ pub(super) struct Lookup<'a> {
     pub folder: &'a Path,
     /// The files that have been extended so far.
     pub chain: &'a [PathBuf],
+    pub tools: &'a dyn ContainerTools,
 }
 
 /// Whether a path is this key, or lies in its table.
@@ -83,7 +85,7 @@ impl Lookup<'_> {
                 secret_files,
                 errors: of_services,
                 warnings,
-            } = compose::read(path).map_err(|it| it.at(&file))?;
+            } = compose::read(path, self.tools).map_err(|it| it.at(&file))?;
             let Canonical { values, mut errors, .. } = Canonical::of_file(keys);
             errors.add(of_services.at(&file));
             let paths = values.keys().map(|path| location_path(path)).chain([String::new()]);
@@ -125,7 +127,7 @@ impl Lookup<'_> {
     }
 
     fn read_base(self, name: &str) -> Result<Document, KeyErrors> {
-        let Lookup { known, folder, chain } = self;
+        let Lookup { known, folder, chain, .. } = self;
         if let Some(index) = known.iter().position(|(other, _)| other.eq_ignore_ascii_case(name)) {
             let (name, text) = known[index];
             // Such a file can extend only those before it, so this ends.

@@ -5,7 +5,7 @@ use super::errors::KeyErrors;
 use super::{NodeSpec, RoleKeys, SystemKeys, Topology, invalid};
 use regex::Regex;
 use schism_core::schedule::{nearest_word, parse_duration};
-use schism_linux_node::{fact_of_object, without_colours};
+use schism_linux_types::{fact_of_object, without_colours};
 use schism_properties::judge::membership::{Membership, MembershipBounds};
 use schism_recording::behaviour::{Entry, Topic};
 use schism_recording::trace::Remarks;

@@ -4,12 +4,11 @@ use super::Topology;
 use super::errors::{KeyErrors, invalid};
 use regex::Regex;
 use schism::NodeId;
-use schism_linux_node::OutputScanner;
 use schism_recording::behaviour::Account;
 use std::sync::Arc;
 
 /// The patterns of one role.
-#[derive(Default, Debug)]
+#[derive(Clone, Default, Debug)]
 pub struct FatalLog(Arc<[Regex]>);
 
 impl FatalLog {
@@ -29,14 +28,8 @@ impl FatalLog {
         self.0.iter().map(Regex::as_str)
     }
 
-    pub(super) fn matches(&self, line: &str) -> bool {
+    pub fn matches(&self, line: &str) -> bool {
         self.0.iter().any(|it| it.is_match(line))
-    }
-
-    /// The scanner for one life of a node.
-    pub fn scanner(&self) -> OutputScanner {
-        let patterns = FatalLog(Arc::clone(&self.0));
-        OutputScanner::with_fatal_lines(move |line| patterns.matches(line))
     }
 }
 

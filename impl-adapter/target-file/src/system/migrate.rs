@@ -155,6 +155,7 @@ impl Topology {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tools::NoTools;
     use std::path::Path;
 
     /// The fixtures differ only in their versions, and have each key whose meaning has changed.
@@ -165,7 +166,7 @@ mod tests {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released/files");
         let read = |name: &str| {
             let path = folder.join(format!("target-versions/{name}.toml"));
-            Topology::read(&path, &[("base", base)]).expect(name)
+            Topology::read(&path, &[("base", base)], &NoTools).expect(name)
         };
         let (yes, no) = (true, false);
         for (name, expected) in [

@@ -115,7 +115,7 @@ impl Topology {
     }
 
     /// The files that the judge's command names.
-    pub(super) fn judge_files(&self) -> Vec<PathBuf> {
+    pub fn judge_files(&self) -> Vec<PathBuf> {
         let paths = self.judge.iter().flat_map(|judge| judge.command.paths());
         paths.filter(|path| path.is_file()).collect()
     }

@@ -136,7 +136,8 @@ mod tests {
         let parse = |ready: &str| {
             let rest = "nodes = 1\nstart = 'sh'\nclient = 'redis'\npromise = 'linearizable'";
             let text = format!("{rest}\nenv.A = 'b'\nready = '{ready}'");
-            Topology::parse_in(Path::new("."), &text, &[]).map_err(|error| error.to_string())
+            Topology::parse_in(Path::new("."), &text, &[], &crate::tools::NoTools)
+                .map_err(|error| error.to_string())
         };
         let system = parse("tcp://{host}:{port} send=PING expect=PONG").expect("it is valid");
         assert_eq!(system.missing_program(), None);

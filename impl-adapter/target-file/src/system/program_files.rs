@@ -1,12 +1,22 @@
 //! Finds the programs and scripts of this machine that a target file runs.
 
-use super::{NodeSpec, TestFolder, Topology, search_order};
+use super::{Base, NodeSpec, TestFolder, Topology, invalid, is_compose_file, search_order};
 use crate::search_path::{find_program, is_installed};
 use crate::sources::is_below;
 use crate::template::Template;
+use schism::Error;
 use std::path::{Path, PathBuf};
 
 impl NodeSpec {
+    /// Parses a command that the user runs inside a run.
+    pub fn parse_user_command(&self, text: &str) -> Result<Template, Error> {
+        let command = self.source.keys.required_template("--run", text)?;
+        if command.mentions("rejoins") {
+            return Err(invalid("--run", "only the target file can contain {rejoins}").into());
+        }
+        Ok(command)
+    }
+
     /// Those that run the programs of this machine.
     pub fn host_commands(&self) -> impl Iterator<Item = &Template> {
         self.commands().filter(|command| !command.is_in_image)
@@ -56,6 +66,27 @@ impl NodeSpec {
 }
 
 impl Topology {
+    pub fn compose_files(&self) -> impl Iterator<Item = &PathBuf> {
+        self.source.extended.iter().filter_map(|base| match base {
+            Base::File(path) if is_compose_file(path) => Some(path),
+            _ => None,
+        })
+    }
+
+    /// The programs in `PATH` whose names occur in commands.
+    pub fn mentioned_programs(&self) -> Vec<PathBuf> {
+        let mut files = Vec::new();
+        for part in self.specs() {
+            let path = part.program_path();
+            let names = part.host_commands().flat_map(Template::names);
+            let names = names.filter(|name| !name.contains('/'));
+            files.extend(names.filter_map(|name| find_program(name, &path)));
+        }
+        let interpreters = self.tests().into_iter().flat_map(|tests| &tests.interpreters);
+        files.extend(interpreters.filter_map(|name| find_program(name, &self.program_path())));
+        files
+    }
+
     /// The first program of the target file that is not installed.
     pub fn missing_program(&self) -> Option<&str> {
         self.specs().find_map(|part| {

@@ -141,7 +141,7 @@ impl Topology {
     }
 
     /// The secrets of the target file, and those that these scripts name.
-    pub(super) fn secrets_with(&self, scripts: &[&str]) -> Secrets {
+    pub fn secrets_with(&self, scripts: &[&str]) -> Secrets {
         let (mut known, mut texts, mut public) = (Vec::new(), scripts.to_vec(), Vec::new());
         let of_tests: Vec<String> = self.test_variables.iter().map(Template::text).collect();
         let mut variables: Vec<(&str, &str)> =

@@ -6,6 +6,7 @@ use super::errors::{KeyErrors, invalid};
 use super::keys::SYSTEM_KEYS;
 use super::search_order::anchor_folders;
 use super::{OlderMeaning, Topology, absolute_folder};
+use crate::tools::ContainerTools;
 use schism::Error;
 use schism_core::quote;
 use schism_core::secrets::{Secrets, is_secret_name};
@@ -18,10 +19,11 @@ use toml::Value;
 pub fn show(
     path: &Path,
     known: &[(&str, &str)],
+    tools: &dyn ContainerTools,
     availability_problem: fn(Topology) -> Option<String>,
 ) -> (Result<String, Error>, serde_json::Value) {
     let folder = path.parent().unwrap_or(path);
-    let lookup = Lookup { known, folder, chain: &[] };
+    let lookup = Lookup { known, folder, chain: &[], tools };
     let result = lookup.read_file(path).and_then(|mut document| {
         let topology = Topology::from_document(&mut document, lookup)?;
         if let Some(problem) = availability_problem(topology.clone()) {

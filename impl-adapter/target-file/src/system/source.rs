@@ -9,7 +9,7 @@ use super::keys::{Key, RoleKeys, Rule, SYSTEM_KEYS, Scope, SystemKeys, rules_of}
 use super::search_order::{FirstFolders, anchor_folders};
 use super::test_folder::{TestFolder, TestImage};
 use super::values::{REMOVED, find_missing};
-use schism_linux_kernel::Alias;
+use schism_linux_types::Alias;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -32,7 +32,7 @@ pub struct Source {
     #[serde(skip)]
     pub(super) has_dropped_patterns: bool,
     #[serde(skip)]
-    pub(super) extended: Vec<Base>,
+    pub extended: Vec<Base>,
     /// See `Document::left_out`.
     #[serde(skip)]
     pub left_out: Vec<String>,
@@ -49,7 +49,7 @@ pub struct NodeSource {
     pub(super) keys: Box<RoleKeys>,
     /// The files from which the texts of `files` were read.
     #[serde(skip)]
-    pub(super) template_files: Vec<PathBuf>,
+    pub template_files: Vec<PathBuf>,
     /// Only the simulator needs the containers. Their real paths would change the timing of the operator.
     #[serde(skip)]
     pub(super) container: Option<Box<RoleContainer>>,
@@ -198,7 +198,7 @@ impl Document {
         name: &str,
         mut keys: Keys,
         system: &SystemKeys,
-        folder: &Path,
+        Lookup { folder, tools, .. }: Lookup<'_>,
     ) -> NodeSource {
         let dialect = self.keys.dialect();
         let mut changes = keys.split_off("upgraded.");
@@ -207,7 +207,7 @@ impl Document {
         let mut read = |mut written: Keys, table: &str| {
             let mut errors = KeyErrors::default();
             let template_files = read_templates(&mut written, folder, &mut errors);
-            let container = errors.check(RoleContainer::of_nodes(&mut written, folder));
+            let container = errors.check(RoleContainer::of_nodes(&mut written, folder, tools));
             if container.is_none() {
                 // The image cannot be read, and may well have a command.
                 written.values.entry("start").or_insert("true".into());
@@ -255,10 +255,10 @@ impl Document {
 impl Source {
     /// Adds all errors to the document. `None` if it has no nodes.
     pub(super) fn read(document: &mut Document, lookup: Lookup<'_>) -> Option<Source> {
-        let Lookup { known, folder, .. } = lookup;
+        let Lookup { known, folder, tools, .. } = lookup;
         let mut top = document.keys.clone();
         let of_roles = top.split_off("roles.");
-        let tests = TestImage::read(&mut top, &of_roles, folder).and_then(|image| {
+        let tests = TestImage::read(&mut top, &of_roles, folder, tools).and_then(|image| {
             Ok((TestFolder::read(&mut top, known, folder, image.as_ref())?, image))
         });
         let (tests, test_image) = document.errors.or_default(tests);
@@ -272,7 +272,7 @@ impl Source {
         }
         let keys = document.system_keys(&roles);
         let read = |(name, own): (String, Keys)| {
-            (name.clone(), document.read_role(&name, own, &keys, folder))
+            (name.clone(), document.read_role(&name, own, &keys, lookup))
         };
         let roles = in_order_of_start(roles.into_iter().map(read).collect(), &mut document.errors);
         if roles.iter().all(|(_, role)| role.keys.is_hosted()) {
@@ -313,7 +313,7 @@ impl Source {
     }
 
     /// The directory of the target file.
-    pub(super) fn here(&self) -> &str {
+    pub fn here(&self) -> &str {
         &self.roles[0].1.keys.scope.here
     }
 

@@ -5,7 +5,7 @@ use super::errors::KeyErrors;
 use super::keys::SystemKeys;
 use super::{Topology, invalid};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use schism_linux_kernel::{ImageFile, ImageRoot, START_DATE};
+use schism_linux_types::{ImageFile, ImageRoot, START_DATE};
 use std::collections::{BTreeSet, VecDeque};
 use std::fs;
 use std::ops::Range;
@@ -135,7 +135,7 @@ impl SystemKeys {
 
 impl Topology {
     /// The certificates in bind mounts and among the tests, and those below a `{here}` that the target file uses.
-    pub(super) fn certificate_files(&self) -> Vec<PathBuf> {
+    pub fn certificate_files(&self) -> Vec<PathBuf> {
         let bound =
             self.bound_files().filter(|it| !it.starts_with("/etc") && !it.starts_with("/usr"));
         let mut tops: BTreeSet<PathBuf> = bound.cloned().collect();

@@ -6,9 +6,10 @@ use super::errors::KeyErrors;
 use super::invalid;
 use super::role_names::role_name;
 use crate::template::{Scope, Template};
+use crate::tools::ContainerTools;
 use schism_core::fault::TestKind;
 use schism_core::schedule::is_setting_value;
-use schism_linux_kernel::{ImageFile, ImageRoot};
+use schism_linux_types::{ImageFile, ImageRoot};
 use serde::{Deserialize, Serialize};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -36,6 +37,7 @@ impl TestImage {
         top: &mut Keys,
         roles: &Keys,
         folder: &Path,
+        tools: &dyn ContainerTools,
     ) -> Result<Option<TestImage>, KeyErrors> {
         let Some(value) = top.values.remove("tests-image") else { return Ok(None) };
         let role = role_name(value.as_str().unwrap_or_default().trim());
@@ -47,7 +49,7 @@ impl TestImage {
             );
         }
         let keys = top.overridden_by(&own);
-        let container = RoleContainer::read(&keys, folder)
+        let container = RoleContainer::read(&keys, folder, tools)
             .map_err(|error| invalid("tests-image", schism::Error::from(error)))?;
         let container = container
             .ok_or_else(|| invalid("tests-image", format!("the role {role} has no `image`")))?;

@@ -3,12 +3,14 @@
 mod generated;
 
 use super::*;
+use crate::tools::NoTools;
 
 const SMALL: &str = "nodes = 3\nstart = 'db {port}'\nclient = 'redis'\npromise = 'linearizable'\n";
 
 #[test]
 fn mistakes_name_the_line_or_the_key() {
-    let parse = |text: &str| Topology::parse_in(Path::new("."), text, &[("small", SMALL)]);
+    let parse =
+        |text: &str| Topology::parse_in(Path::new("."), text, &[("small", SMALL)], &NoTools);
     let error = |text: &str| parse(text).expect_err("it is invalid").to_string();
     assert!(parse(SMALL).is_ok());
     assert!(error("nodes = 3\nstart = ").contains("line 2"), "{}", error("nodes = 3\nstart = "));
@@ -81,8 +83,8 @@ fn a_promise_must_fit_the_workload() {
         "'Keeps writes, and strong session snapshot isolation'",
     ] {
         let file = format!("extends = 'small'\nworkload = 'list-append'\npromise = {promise}");
-        let system =
-            Topology::parse_in(Path::new("."), &file, &[("small", SMALL)]).expect("it is valid");
+        let system = Topology::parse_in(Path::new("."), &file, &[("small", SMALL)], &NoTools)
+            .expect("it is valid");
         assert_eq!(system.promise, Promise::Isolated { isolation, keeps_writes: true });
     }
     assert!(Promise::parse("serializable-causal", Some(Workload::ListAppend)).is_err());
@@ -100,6 +102,7 @@ fn other_spellings_mean_the_same() {
             Path::new("."),
             &format!("\u{feff}extends = 'small'\r\n{text}"),
             &[("small", SMALL)],
+            &NoTools,
         );
         format!("{:?}", system.expect(text))
     };
@@ -124,7 +127,8 @@ fn other_spellings_mean_the_same() {
 
 #[test]
 fn a_file_can_extend_another_one() {
-    let parse = |text: &str| Topology::parse_in(Path::new("."), text, &[("small", SMALL)]);
+    let parse =
+        |text: &str| Topology::parse_in(Path::new("."), text, &[("small", SMALL)], &NoTools);
     let system = parse("extends = 'small'\npromise = 'keeps-writes'").expect("it is valid");
     assert_eq!((system.nodes, system.promise), (3, Promise::KeepsWrites));
     let error = |text: &str| parse(text).expect_err("it is invalid").to_string();
@@ -145,7 +149,7 @@ fn a_file_can_extend_a_file_of_the_user_in_another_folder() {
     write("a.toml", "extends = 'b'\nready = '{here}/ready'\ndigest = 'old'");
     write("b.toml", "extends = 'small'\nstart = '{here}/db'");
     let text = "extends = 'base/a.toml'\ndigest = '{here}/digest'";
-    let parse = || Topology::parse_in(root.path(), text, &[("small", SMALL)]);
+    let parse = || Topology::parse_in(root.path(), text, &[("small", SMALL)], &NoTools);
     let system = parse().expect("it is valid");
     let spec = system.only_spec();
     let commands = [Some(&spec.start), spec.ready.as_ref(), spec.queries.digest.as_ref()];
@@ -166,16 +170,18 @@ fn a_file_can_extend_a_file_of_the_user_in_another_folder() {
 
 #[test]
 fn a_missing_program_is_found_before_the_first_run() {
-    let parse =
-        |start: &str| Topology::parse_in(Path::new("."), &SMALL.replace("db {port}", start), &[]);
+    let parse = |start: &str| {
+        Topology::parse_in(Path::new("."), &SMALL.replace("db {port}", start), &[], &NoTools)
+    };
     let system = parse("no-such-database").expect("it is valid");
     assert_eq!(system.missing_program(), Some("no-such-database"));
     let system = parse("sh -c x").expect("it is valid");
     assert_eq!(system.missing_program(), None);
     let text =
         format!("{SMALL}backup = 'sh {{backup}}'\nrestore = 'env A=1 no-such-tool {{backup}}'");
-    let system = Topology::parse_in(Path::new("."), &text.replace("db {port}", "sh"), &[])
-        .expect("it is valid");
+    let system =
+        Topology::parse_in(Path::new("."), &text.replace("db {port}", "sh"), &[], &NoTools)
+            .expect("it is valid");
     assert_eq!(system.missing_program(), Some("no-such-tool"));
 }
 
@@ -185,8 +191,13 @@ fn false_removes_each_optional_key() {
         let known = [("base", &*format!("{SMALL}{base}"))];
         format!(
             "{:?}",
-            Topology::parse_in(Path::new("."), &format!("extends = 'base'\n{own}"), &known)
-                .expect(own)
+            Topology::parse_in(
+                Path::new("."),
+                &format!("extends = 'base'\n{own}"),
+                &known,
+                &NoTools
+            )
+            .expect(own)
         )
     };
     for key in keys::Key::all().filter(|key| key.misplacement(keys::Level::Top).is_none()) {
@@ -234,7 +245,7 @@ fn each_key_takes_any_value_or_names_its_line() {
                 continue;
             }
             let text = format!("extends = 'small'\n{table}{key} = {value}");
-            let error = Topology::parse_in(Path::new("."), &text, &[("small", SMALL)])
+            let error = Topology::parse_in(Path::new("."), &text, &[("small", SMALL)], &NoTools)
                 .err()
                 .map(|it| it.to_string());
             assert!(error.as_ref().is_none_or(|it| it.contains("  --> ")), "{text}: {error:?}");
@@ -252,7 +263,7 @@ fn a_resolved_file_means_the_same_as_its_source() {
         .expect("there is room");
     let read = |text: &str| {
         std::fs::write(&path, text).expect("there is room");
-        format!("{:?}", Topology::read(&path, &[]).expect(text))
+        format!("{:?}", Topology::read(&path, &[], &NoTools).expect(text))
     };
     for keys in [
         "version = 4\nSettle_ms = 5",
@@ -261,6 +272,6 @@ fn a_resolved_file_means_the_same_as_its_source() {
         "ready = 'x'\nroles.db.upgraded = { start = 'new', ready = false }",
     ] {
         let system = read(&format!("extends = 'base/b'\n{keys}"));
-        assert_eq!(read(&show(&path, &[], |_| None).0.expect(keys)), system);
+        assert_eq!(read(&show(&path, &[], &NoTools, |_| None).0.expect(keys)), system);
     }
 }

@@ -10,10 +10,9 @@ use schism::history::Outcome;
 use schism::{Event, Io, Node, NodeId, Role, Seed};
 use schism_core::node::RemotePanic;
 use schism_core::warning::{Survey, SurveyScope};
-use schism_linux_kernel::{
-    Boot, Command, Ending, FOLDER, Input, Limits, Machine, Output, Step, Stream,
-};
+use schism_linux_kernel::{Boot, Command, Ending, Input, Limits, Machine, Output, Step, Stream};
 use schism_linux_node::{self as linux, Defect, Launch, NodeMachine, Program};
+use schism_linux_types::FOLDER;
 use schism_recording::trace::Panic;
 use schism_search::any_node::AnySpec;
 use serde_json::Value;

@@ -8,6 +8,7 @@ use crate::folder::{new_folder, verify_room, verify_room_in_log};
 use crate::message_labels::label_packet;
 use crate::output::abnormal_ends::{Disturbance, Situation};
 use crate::output::real_defects::RealDefects;
+use crate::output::scanner_of;
 use crate::output::{crash_of_status, has_output, read_end, read_whole};
 use crate::processes::action_state::{ActionState, admit_action, admit_step};
 use crate::processes::assertions::{AssertionFiles, Lease};
@@ -206,7 +207,7 @@ impl Hosts for RealHosts {
         std::fs::write(&facts, MARK)?;
         self.launcher.give(&facts)?;
         self.facts.watch(node, &facts, files.1);
-        self.defects.begin_life(node, files.1, self.system.spec_of(node).fatal_log.scanner())?;
+        self.defects.begin_life(node, files.1, scanner_of(&self.system.spec_of(node).fatal_log))?;
         let variables = [lease.variables.clone(), vec![(FACTS_VARIABLE, facts.into())]].concat();
         let launcher = state.machine.launcher(&self.launcher.with_variables(variables));
         let launcher = launcher.in_namespace(self.links.namespace(node));

@@ -1,10 +1,10 @@
 //! Runs a judge, and tells its verdict from its own failure. Most interpreters exit with 1 after an error in
 //! a script, which is also the code for a run that fails.
 
+use super::used_files::Invocation;
 use crate::processes::process_tree::ProcessTree;
 use schism::internal::Stopwatch;
 use schism_core::campaign::is_cancelled;
-use schism_target_file::judge_files::Invocation;
 use std::io::{BufRead, BufReader, PipeReader, Read, Write};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};

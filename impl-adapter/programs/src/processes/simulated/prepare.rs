@@ -5,7 +5,8 @@ use crate::processes::assertions::Assertions;
 use crate::processes::command_result::{command_result, too_long};
 use schism::Time;
 use schism_files_core::{Disk, Operation};
-use schism_linux_kernel::{Boot, Clocks, Command, Ending, FOLDER, FileEffect, Machine, Output};
+use schism_linux_kernel::{Boot, Clocks, Command, Ending, FileEffect, Machine, Output};
+use schism_linux_types::FOLDER;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -5,6 +5,7 @@ use super::shared_folders::SharedFolders;
 use super::volumes::VolumeJournal;
 use super::{GRACE_PERIOD, Simulated};
 use crate::output::abnormal_ends::AbnormalEnds;
+use crate::output::scanner_of;
 use crate::output::{keep_line, mark_start, with_abort_message};
 use crate::platform::exit_status;
 use crate::processes::assertions::Assertions;
@@ -19,10 +20,11 @@ use schism_core::fault::{ActiveStall, END_OF_PREEMPTION, StallEvent};
 use schism_core::node::RemotePanic;
 use schism_core::warning::{Survey, SurveyScope};
 use schism_linux_kernel::{
-    Boot, Command, Ending, ErrorExit, FOLDER, FileEffect, Input, Job, JobExit, JobId, JobKind,
-    JobRoot, Machine, Output, Packet, ProcessRole, Step, Stream,
+    Boot, Command, Ending, ErrorExit, FileEffect, Input, Job, JobExit, JobId, JobKind, Machine,
+    Output, Packet, ProcessRole, Step, Stream,
 };
 use schism_linux_node::{Defect, Launch, NodeMachine, Program, Timer, log, refusal};
+use schism_linux_types::{FOLDER, JobRoot};
 use schism_reference::fact::ReportedFact;
 use schism_search::any_node::AnySpec;
 use std::cell::RefCell;
@@ -314,7 +316,7 @@ impl Server {
                 let words = (program.clone(), sidecar.clone());
                 self.jobs.observations.launches.borrow_mut().insert(io.id(), words);
                 self.machine.allow_lead(self.lead);
-                self.machine.scanner = self.system.system.spec_of(io.id()).fatal_log.scanner();
+                self.machine.scanner = scanner_of(&self.system.system.spec_of(io.id()).fatal_log);
                 self.jobs.launched_at = io.monotonic_now();
                 self.jobs.programs.insert(SERVER);
                 self.jobs.programs.extend(sidecar.as_ref().map(|_| SIDECAR));

@@ -1,6 +1,6 @@
 //! Finds the paths in volumes that one container changes and another one looks at.
 
-use schism_linux_kernel::{SharedUse, SharedUseKind};
+use schism_linux_types::{SharedUse, SharedUseKind};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The uses of shared folders in one run.

@@ -4,7 +4,7 @@ use super::{ContainerKeys, words};
 use crate::images::Image;
 use crate::system::errors::KeyErrors;
 use crate::system::invalid;
-use schism_linux_kernel::{Base, Container, FOLDER, ImageFile, Mount};
+use schism_linux_types::{Base, Container, FOLDER, ImageFile, Mount};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 

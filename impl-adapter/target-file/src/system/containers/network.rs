@@ -5,7 +5,7 @@ use crate::system::errors::KeyErrors;
 use crate::system::errors::table_of;
 use crate::system::{NodeSpec, Topology, invalid};
 use schism::NodeId;
-use schism_linux_kernel::{Addresses, GATEWAY, PublishedPort, node_at};
+use schism_linux_types::{Addresses, GATEWAY, PublishedPort, node_at};
 use std::net::{IpAddr, Ipv4Addr};
 use std::ops::RangeInclusive;
 

@@ -5,6 +5,7 @@ use crate::system::keys::{ACTION_KEYS, CONTAINER_KEYS, Key, ROLE_KEYS, Rule, SYS
 use crate::system::{Lookup, absolute_folder};
 use crate::system::{Topology, show};
 use crate::template::{QUOTED_MEMBERS, Template, Values};
+use crate::tools::NoTools;
 use schism::internal::env_var;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -79,10 +80,10 @@ fn as_known(files: &BTreeMap<String, String>) -> Vec<(&str, &str)> {
 
 /// The resolved keys of a file, and the words that its nodes get. It has no path of this machine.
 fn meaning_of(path: &Path, known: &[(&str, &str)]) -> String {
-    let keys = show(path, known, |_| None).0.unwrap_or_else(|error| panic!("{error}"));
+    let keys = show(path, known, &NoTools, |_| None).0.unwrap_or_else(|error| panic!("{error}"));
     let keys = keys.lines().skip_while(|line| !line.starts_with("version = ")).skip(1);
     let mut lines: Vec<String> = keys.map(str::to_owned).collect();
-    for spec in Topology::read(path, known).expect("it is valid").specs() {
+    for spec in Topology::read(path, known, &NoTools).expect("it is valid").specs() {
         let value = |name: &str| {
             let quoted = spec.quoted_member.as_ref().filter(|_| name == QUOTED_MEMBERS);
             let member = quoted.or(spec.member.as_ref()).filter(|_| name.ends_with("members"));
@@ -140,7 +141,7 @@ fn extending_files_inherit_all_that_a_release_gave_them() {
         // These two were examples, and never built in.
         for name in shipped.keys().filter(|it| !["raftkv", "udpstore"].contains(&it.as_str())) {
             let [old, new] = [&released, &current].map(|known| {
-                let lookup = Lookup { known, folder: Path::new("."), chain: &[] };
+                let lookup = Lookup { known, folder: Path::new("."), chain: &[], tools: &NoTools };
                 lookup.read("", &format!("extends = '{name}'")).expect(name).keys.values
             });
             let lost = Vec::from_iter(old.keys().filter(|key| !new.contains_key(*key)));

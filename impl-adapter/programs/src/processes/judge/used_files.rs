@@ -2,14 +2,15 @@
 //! So it judges some of its runs again in the simulated kernel, which records each path that a program looks up.
 
 use crate::lock;
-use schism_linux_kernel::{Alias, Boot, Clocks, Command, Input, Machine, Output};
+use schism_linux_kernel::{Boot, Clocks, Command, Input, Machine, Output};
+use schism_linux_types::Alias;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
 
 /// One use of a judge.
-pub struct Invocation {
+pub(super) struct Invocation {
     pub words: Vec<String>,
     /// The value of `PATH`.
     pub path: String,
@@ -23,7 +24,7 @@ static INVOCATIONS: Mutex<BTreeMap<(Vec<String>, bool), Invocation>> = Mutex::ne
 
 /// Adds the files that the judges have read to [`schism_linux_kernel::used_files`]. Those that they reach from the
 /// current directory or from one of these `directories` count as the user's.
-pub fn record_files(directories: &[&Path]) {
+pub(in crate::processes) fn record_files(directories: &[&Path]) {
     let invocations = std::mem::take(&mut *lock(&INVOCATIONS));
     for invocation in invocations.into_values() {
         // If a judge cannot be simulated, the trial replay of the hand-over reports whether files are missing.
@@ -35,7 +36,7 @@ pub fn record_files(directories: &[&Path]) {
 
 impl Invocation {
     /// Keeps the first one with each verdict.
-    pub fn remember(self, passed: bool) {
+    pub(super) fn remember(self, passed: bool) {
         lock(&INVOCATIONS).entry((self.words.clone(), passed)).or_insert(self);
     }
 
