@@ -4,6 +4,7 @@ pub(crate) mod abnormal_ends;
 pub(crate) mod real_defects;
 mod telling_lines;
 
+use crate::platform::{exit_status, signal_of};
 use crate::{lock, printable};
 use schism::internal::env_var;
 use schism_core::secrets::Secrets;
@@ -13,6 +14,7 @@ use schism_target_file::system::FatalLog;
 use std::fs::{self, File};
 use std::io::{Error, Read, Result, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
 use std::sync::Mutex;
 
 /// Of a longer output, a run keeps only the beginning and the end.
@@ -106,14 +108,24 @@ pub(crate) fn last_error_of(text: &str) -> Option<&str> {
     telling_lines::last_error(last_life(text))
 }
 
-/// The text that tells the end of a node apart from others: its last words, or else the signal in its status.
-pub(crate) fn cause_of_end(printed: &str, status: &str) -> String {
-    let signal = status.split(['(', ')']).find(|word| word.starts_with("SIG"));
+/// The name of the signal that has ended a process, such as `SIGILL`.
+pub(crate) fn signal_name(status: ExitStatus) -> Option<String> {
+    // The standard library shows its table of names only in a text like `signal: 4 (SIGILL)`.
+    status.to_string().split(['(', ')']).find(|word| word.starts_with("SIG")).map(str::to_owned)
+}
+
+/// The message with which a node has ended, if a line of its last life seems to be that.
+pub(crate) fn last_words_of(printed: &str, is_by_signal: bool) -> Option<String> {
     let output = last_life(printed);
     // The runs of a search keep no more, and a replay must find the same cause.
-    let end = (output.len().saturating_sub(END_MAX / 2)..).find_map(|start| output.get(start..));
-    let words = telling_lines::last_words(end.unwrap_or_default(), status.contains("signal"));
-    words.or(signal.map(str::to_owned)).unwrap_or_default()
+    let end = &output[output.ceil_char_boundary(output.len().saturating_sub(END_MAX / 2))..];
+    telling_lines::last_words(end, is_by_signal)
+}
+
+/// The text that tells the end of a node apart from others: its last words, or else the signal in its status.
+pub(crate) fn cause_of_end(printed: &str, status: ExitStatus) -> String {
+    let words = last_words_of(printed, signal_of(status).is_some());
+    words.or_else(|| signal_name(status)).unwrap_or_default()
 }
 
 /// Lets the message before an abort name it, since many assertions can share one stack.
@@ -132,11 +144,10 @@ pub(crate) fn describe_defect(node: impl std::fmt::Display, defect: &Defect) -> 
 }
 
 /// The crash that the status of a real process shows. A shell adds 128 to the signal that has killed its command.
-pub(crate) fn crash_of_status(status: &str, printed: &str) -> Option<Defect> {
-    let number: i32 = status.split_once(": ")?.1.split(' ').next()?.parse().ok()?;
-    let mut crash =
-        Defect::of_signal(if status.starts_with("signal") { number } else { number - 128 })?;
-    crash.cause = cause_of_end(printed, &format!("signal ({})", crash.cause));
+pub(crate) fn crash_of_status(status: ExitStatus, printed: &str) -> Option<Defect> {
+    let signal = signal_of(status).or_else(|| Some(status.code()? - 128))?;
+    let mut crash = Defect::of_signal(signal)?;
+    crash.cause = cause_of_end(printed, exit_status(signal));
     crash.lines = last_lines_of(printed).lines().map(str::to_owned).collect();
     Some(crash)
 }

@@ -11,6 +11,7 @@ use super::protocol::ProtocolError;
 use crate::Task;
 use crate::folder::{verify_room, verify_room_in_log};
 use crate::output::real_defects::RealDefects;
+use crate::output::signal_name;
 use crate::output::{keep_logs, last_lines, read_whole};
 use crate::processes::program::{Launcher, Program};
 use crate::processes::watchdog::Watchdog;
@@ -403,7 +404,9 @@ impl MaelstromCluster {
             Some(status) => format!("ended by itself ({status})"),
             None => "closed its output".to_owned(),
         };
-        let error = self.exchange().exit_error(node, &what, &self.last_errors(node));
+        let mut error = self.exchange().exit_error(node, &what, &self.last_errors(node));
+        let by_signal = status.filter(|status| status.code().is_none());
+        error.signal = by_signal.map(|status| signal_name(status).unwrap_or_default());
         self.record_error(node, error);
     }
 

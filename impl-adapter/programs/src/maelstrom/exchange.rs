@@ -274,6 +274,7 @@ impl Exchange {
     /// Finds the receiver of a line that a node printed.
     pub(super) fn route(&mut self, node: NodeId, line: &str) -> Result<Route, ProtocolError> {
         let error = |reason: &str| ProtocolError {
+            signal: None,
             crash: None,
             clause: "a message is malformed",
             text: format!("{} printed `{}`, {reason}.", self.describe(node), shorten(line)),
@@ -329,7 +330,7 @@ impl Exchange {
         self.try_read_reply(node, client, body).map_err(|reason| {
             let (name, body) = (self.describe(node), shorten(&body.to_string()));
             let text = format!("{name} answered {body}: {reason}.");
-            ProtocolError { clause: "an answer is malformed", text, crash: None }
+            ProtocolError { clause: "an answer is malformed", text, signal: None, crash: None }
         })
     }
 
@@ -377,7 +378,7 @@ impl Exchange {
     /// The error of a node that was not asked to end. `errors` is the sentence about its standard error.
     pub(super) fn exit_error(&self, node: NodeId, what: &str, errors: &str) -> ProtocolError {
         let text = format!("{} {what}. {errors}", self.describe(node));
-        ProtocolError { clause: super::protocol::EXIT, text, crash: None }
+        ProtocolError { clause: super::protocol::EXIT, text, signal: None, crash: None }
     }
 
     /// Adds what clients know to the record of a run.

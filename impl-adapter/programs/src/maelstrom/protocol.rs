@@ -1,7 +1,7 @@
 //! The property that nodes keep to the protocol: they run until they are ended, and print valid messages.
 
 use super::{MaelstromNode, Workload};
-use crate::output::cause_of_end;
+use crate::output::last_words_of;
 use schism::verdict::{Failure, NODE_EXIT, Verdict, Violation};
 use schism_core::secrets::{Secrets, without_digests};
 use schism_linux_node::Defect;
@@ -15,6 +15,8 @@ pub struct ProtocolError {
     pub(super) clause: &'static str,
     /// The whole sentence, with the node and the message.
     pub(super) text: String,
+    /// Set if a signal has ended the node. The text is its name, or empty if that is unknown.
+    pub(super) signal: Option<String>,
     /// The crash by which the node has ended, if its stack is known.
     pub(super) crash: Option<Box<Defect>>,
 }
@@ -51,8 +53,9 @@ impl<W: Workload> Property<MaelstromNode<W>> for FollowsProtocol {
             failure = crash.identify(failure);
         } else if error.clause == EXIT {
             // The node's output follows the first line.
-            let (sentence, printed) = error.text.split_once('\n').unwrap_or((&error.text, ""));
-            failure = failure.with_cause(&cause_of_end(printed, sentence));
+            let printed = error.text.split_once('\n').map_or("", |(_, printed)| printed);
+            let words = last_words_of(printed, error.signal.is_some());
+            failure = failure.with_cause(&words.or(error.signal.clone()).unwrap_or_default());
         }
         Verdict::Fail(Violation {
             failure,

@@ -15,6 +15,7 @@ use schism_linux_node::{Defect, has_exception_banner};
 use schism_recording::behaviour::Topic;
 use schism_recording::trace::Remarks;
 use std::collections::{BTreeMap, BTreeSet};
+use std::process::ExitStatus;
 
 /// A quoted line has at most this number of characters.
 const QUOTE_MAX: usize = 200;
@@ -64,8 +65,7 @@ pub(crate) struct AbnormalEnd<'a> {
     /// `None` if the node has ended, and stays down.
     pub situation: Option<Situation<'a>>,
     pub disturbance: Disturbance,
-    /// In words, such as `exit status: 1`.
-    pub status: &'a str,
+    pub status: ExitStatus,
     /// The output of the process, or else that of its node.
     pub printed: &'a str,
     pub crash: Option<&'a Defect>,
@@ -115,7 +115,7 @@ impl AbnormalEnd<'_> {
 
     /// A test command may have sent the signal.
     fn is_killed(&self) -> bool {
-        !self.status.starts_with("exit status")
+        self.status.code().is_none()
     }
 
     /// The words that follow the name of the node, without and with the last message of the process.

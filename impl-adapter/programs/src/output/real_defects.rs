@@ -106,7 +106,7 @@ impl RealDefects {
         // A report says more than the abort after it.
         self.scan(state, |other| other == node)?;
         let log = self.lives.get(&node).map(|life| read_end(&life.log)).unwrap_or_default();
-        let crash = stop.statuses.iter().find_map(|it| crash_of_status(&it.to_string(), &log));
+        let crash = stop.statuses.iter().find_map(|it| crash_of_status(*it, &log));
         let is_error = |it: &&ExitStatus| it.code().is_some_and(|it| Ending::Status(it).is_error());
         match (crash, stop.statuses.iter().find(is_error)) {
             (crash, _) if is_excused(crash.as_ref()) => {}
@@ -116,7 +116,7 @@ impl RealDefects {
                 at: state.now(),
                 situation: Some(Situation::Stop),
                 disturbance: Disturbance::of(false, &state.recorder.trace.counts.faults),
-                status: &status.to_string(),
+                status: *status,
                 printed: &log,
                 crash: None,
             }),

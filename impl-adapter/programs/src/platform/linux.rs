@@ -58,6 +58,11 @@ pub(crate) fn exit_status(status: i32) -> ExitStatus {
     ExitStatus::from_raw(status)
 }
 
+/// The signal that has ended a process.
+pub(crate) fn signal_of(status: ExitStatus) -> Option<i32> {
+    status.signal()
+}
+
 /// Sets the soft and the hard limit. `None` means unlimited.
 pub(crate) fn set_limit(
     process: u32,

@@ -38,6 +38,10 @@ pub(crate) fn exit_status(_: i32) -> ExitStatus {
     ExitStatus::default()
 }
 
+pub(crate) fn signal_of(_: ExitStatus) -> Option<i32> {
+    None
+}
+
 pub(crate) fn set_limit(_: u32, _: Limit, _: Option<u64>, _: Option<u64>) -> Result<()> {
     Err(unsupported())
 }

@@ -5,13 +5,14 @@ use crate::output::{cause_of_end, keep_logs};
 use schism::verdict::Violation;
 use std::io::Error;
 use std::path::Path;
+use std::process::ExitStatus;
 
 /// The same violation, told apart from other ends of nodes by what this one has `printed`.
 pub(super) fn with_cause(
     system: &Topology,
     end: Violation,
     printed: &str,
-    status: &str,
+    status: ExitStatus,
 ) -> Violation {
     let mut cause = cause_of_end(printed, status);
     system.secrets().hide_in_message(&mut cause);

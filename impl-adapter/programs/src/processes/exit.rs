@@ -5,6 +5,7 @@ use schism::verdict::NODE_EXIT;
 use schism_real_time::runner::program_watch::START_MARK;
 use schism_real_time::runner::state::Clause;
 use std::fmt::Display;
+use std::process::ExitStatus;
 use std::time::Duration;
 
 /// A disk error can leave files that a later life refuses. That must happen before the node is ready, or within this
@@ -29,7 +30,7 @@ pub(super) fn describe_output(node: impl Display, printed: &str) -> String {
 pub(super) fn describe_exit(
     node: impl Display,
     is_sidecar: bool,
-    status: &str,
+    status: ExitStatus,
     output: &str,
 ) -> String {
     format!("{} ended ({status}), though no step ended it. {output}", name(node, is_sidecar))
@@ -39,10 +40,10 @@ pub(super) fn describe_exit(
 pub(super) fn describe_failed_start(
     node: impl Display,
     is_sidecar: bool,
-    status: &str,
+    status: ExitStatus,
     output: &str,
 ) -> String {
-    let is_done = !is_sidecar && status == "exit status: 0";
+    let is_done = !is_sidecar && status.success();
     let hint = if is_done { " A role that is meant to end needs `once = true`." } else { "" };
     format!("{} ended while it started ({status}).{hint} {output}", name(node, is_sidecar))
 }

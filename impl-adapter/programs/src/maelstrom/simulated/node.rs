@@ -289,6 +289,7 @@ impl Program<SimulatedNode> for Streams {
         };
         let errors = self.shared.last_errors(self.id);
         let mut error = self.shared.exchange.borrow().exit_error(self.id, &what, &errors);
+        error.signal = matches!(self.ending, Some(Ending::Signal(_))).then(String::new);
         if let Some(crash) = crash {
             error.text = format!("{}\n{}", error.text, crash.describe(self.id));
             error.crash = Some(Box::new(with_abort_message(crash)));

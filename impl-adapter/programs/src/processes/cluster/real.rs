@@ -10,6 +10,7 @@ use crate::output::abnormal_ends::{Disturbance, Situation};
 use crate::output::real_defects::RealDefects;
 use crate::output::scanner_of;
 use crate::output::{crash_of_status, has_output, read_end, read_whole};
+use crate::platform::exit_status;
 use crate::processes::action_state::{ActionState, admit_action, admit_step};
 use crate::processes::assertions::{AssertionFiles, Lease};
 use crate::processes::diagnosis::{explain_failed_set_up, with_cause};
@@ -398,7 +399,7 @@ impl RealCluster {
     }
 
     /// Whether it is the sidecar, and the exit status, if a program of a node has ended by itself.
-    async fn ended_program(&mut self, node: NodeId) -> Result<Option<(bool, String)>> {
+    async fn ended_program(&mut self, node: NodeId) -> Result<Option<(bool, ExitStatus)>> {
         let address = self.client_address(node);
         let RealNode { program: Some(program), has_listened, .. } =
             &mut self.hosts.nodes[node.index()]
@@ -406,12 +407,12 @@ impl RealCluster {
             return Ok(None);
         };
         if let Some(status) = program.server_status(*has_listened, || listens(address)).await? {
-            return Ok(Some((false, status.to_string())));
+            return Ok(Some((false, status)));
         }
         let of_sidecar = || {
             self.system.only_spec().sidecar.as_ref()?;
             let status = std::fs::read_to_string(self.hosts.sidecar_status_file(node)).ok()?;
-            Some((true, format!("exit status: {}", status.strip_suffix('\n')?)))
+            Some((true, exit_status(status.strip_suffix('\n')?.parse::<i32>().ok()? << 8)))
         };
         Ok(of_sidecar())
     }
@@ -450,16 +451,16 @@ impl RealCluster {
         let must_run = self.state.node(node).is_ready
             && !self.nodes[node.index()].member.may_exit()
             && verify_room(&self.hosts.folder).is_ok();
-        if let Some(status) = status.filter(|_| must_run).map(|status| status.to_string())
-            && !self.is_exit_excused(node, &status)
-            && self.ask_supervisor(node, &status).is_none()
+        if let Some(status) = status.filter(|_| must_run)
+            && !self.is_exit_excused(node, status)
+            && self.ask_supervisor(node, status).is_none()
         {
-            self.fail_by_exit(node, false, &status);
+            self.fail_by_exit(node, false, status);
         }
         Ok(())
     }
 
-    fn is_exit_excused(&self, node: NodeId, status: &str) -> bool {
+    fn is_exit_excused(&self, node: NodeId, status: ExitStatus) -> bool {
         let crash = crash_of_status(status, &read_end(&self.hosts.log_file(node)));
         self.hosts.nodes[node.index()].is_excused(self.state.node(node).is_ready, crash.as_ref())
     }
@@ -468,7 +469,7 @@ impl RealCluster {
     fn tolerate_exit(&mut self, exit: &Exit<'_>, situation: Option<Situation<'_>>) {
         let is_damaged = self.hosts.nodes[exit.node.index()].machine.is_damaged;
         let disturbance = match self.is_exit_excused(exit.node, exit.status) {
-            _ if !exit.has_failed => return,
+            _ if !exit.has_failed() => return,
             true if is_damaged && exit.was_ready => Disturbance::Damage,
             false if situation.is_some() => {
                 Disturbance::of(exit.is_in_set_up, &self.state.recorder.trace.counts.faults)
@@ -481,12 +482,10 @@ impl RealCluster {
     }
 
     /// Records an exit of a node that has a supervisor, and returns what that does.
-    fn ask_supervisor(&mut self, node: NodeId, status: &str) -> Option<Decision> {
+    fn ask_supervisor(&mut self, node: NodeId, status: ExitStatus) -> Option<Decision> {
         let log = read_end(&self.hosts.log_file(node));
-        let has_failed = status != ExitStatus::default().to_string();
         let exit = Exit {
             node,
-            has_failed,
             status,
             log: &log,
             is_in_set_up: !self.state.has_begun,
@@ -518,7 +517,7 @@ impl RealCluster {
         }
     }
 
-    fn fail_by_exit(&mut self, node: NodeId, is_sidecar: bool, status: &str) {
+    fn fail_by_exit(&mut self, node: NodeId, is_sidecar: bool, status: ExitStatus) {
         // An assertion that has failed before says more.
         self.notice_assertions();
         let remarks = &mut self.state.recorder.trace.remarks;
@@ -527,7 +526,7 @@ impl RealCluster {
         self.fail_with_cause(&EXIT, node, text, status);
     }
 
-    fn fail_with_cause(&mut self, clause: &Clause, node: NodeId, text: String, status: &str) {
+    fn fail_with_cause(&mut self, clause: &Clause, node: NodeId, text: String, status: ExitStatus) {
         let end = clause.violation(self.state.now(), vec![node], text);
         let end = with_cause(&self.system, end, &read_end(&self.hosts.log_file(node)), status);
         self.state.recorder.trace.remarks.violation.get_or_insert(end);
@@ -547,7 +546,7 @@ impl RealCluster {
             self.state.recorder.read_output(self.state.now());
             self.hosts.defects.scan(&mut self.state, |other| other == node)?;
             // A signal shows a crash, also in a node that leaves.
-            if self.nodes[node.index()].member.may_exit() && status.starts_with("exit status") {
+            if self.nodes[node.index()].member.may_exit() && status.code().is_some() {
                 self.take_down(node, DownCause::Exit).await?;
                 continue;
             }
@@ -555,7 +554,7 @@ impl RealCluster {
             // Any process of this machine can take the port of a node while that is down.
             let lost_port = !self.state.node(node).is_ready
                 && output.to_lowercase().contains("address already in use");
-            let decision = if lost_port { None } else { self.ask_supervisor(node, &status) };
+            let decision = if lost_port { None } else { self.ask_supervisor(node, status) };
             match decision {
                 Some(Decision::Restart(delay, _)) => {
                     self.hosts.nodes[node.index()].restarts_at = Some(Instant::now() + delay);
@@ -564,11 +563,11 @@ impl RealCluster {
                     return Err(Error::other(format!("{text} {output}")));
                 }
                 None if !self.state.has_begun || lost_port => {
-                    let text = describe_failed_start(node, is_sidecar, &status, &output);
+                    let text = describe_failed_start(node, is_sidecar, status, &output);
                     return Err(Error::new(ErrorKind::Interrupted, text));
                 }
-                None if !self.is_exit_excused(node, &status) => {
-                    self.fail_by_exit(node, is_sidecar, &status);
+                None if !self.is_exit_excused(node, status) => {
+                    self.fail_by_exit(node, is_sidecar, status);
                 }
                 Some(Decision::GiveUp(_)) | None => {}
             }

@@ -14,6 +14,7 @@ use schism_real_time::runner::state::Clause;
 use schism_recording::trace::Remarks;
 use schism_report::explain::format_count;
 use std::collections::BTreeMap;
+use std::process::ExitStatus;
 use std::time::Duration;
 
 pub(in crate::processes) const KEEPS_DYING: Clause = Clause {
@@ -36,9 +37,7 @@ const SET_UP_PARTS: u32 = 4;
 /// The end of a node's program that no step has caused.
 pub(in crate::processes) struct Exit<'a> {
     pub node: NodeId,
-    pub has_failed: bool,
-    /// In words, such as `exit status: 1`.
-    pub status: &'a str,
+    pub status: ExitStatus,
     /// All that the node has printed, or the end of it.
     pub log: &'a str,
     pub is_in_set_up: bool,
@@ -47,6 +46,10 @@ pub(in crate::processes) struct Exit<'a> {
 }
 
 impl<'a> Exit<'a> {
+    pub(in crate::processes) fn has_failed(&self) -> bool {
+        !self.status.success()
+    }
+
     /// The exit as an end that does not fail the run.
     pub(in crate::processes) const fn tolerated(
         &self,
@@ -122,11 +125,11 @@ impl Restarts {
     ) -> Option<Decision> {
         let spec = system.spec_of(exit.node);
         let restarts = self.nodes.get(&exit.node).map_or(0, |exits| exits.total);
-        let policy = spec.restart.filter(|policy| policy.applies(exit.has_failed, restarts))?;
+        let policy = spec.restart.filter(|policy| policy.applies(exit.has_failed(), restarts))?;
         let (name, status) = (system.name_of(exit.node), exit.status);
         let exits = self.nodes.entry(exit.node).or_default();
         // A worker that serves no clients may end after each batch.
-        let has_worked = !exit.has_failed
+        let has_worked = !exit.has_failed()
             && !exit.is_in_set_up
             && !system.spec_of(exit.node).has_client()
             && exit.was_ready;
@@ -153,7 +156,7 @@ impl Restarts {
         let delay = policy.delay_after(count - 1, settle / DELAY_PARTS);
         // A node that fails after a timeout of its own must outlast that. If a step has started it, its life was shorter.
         let life =
-            if exit.has_failed { now.saturating_sub(exits.starts_at) } else { Duration::ZERO };
+            if exit.has_failed() { now.saturating_sub(exits.starts_at) } else { Duration::ZERO };
         exits.starts_at = now + delay;
         exits.stable_after =
             if has_worked { Duration::ZERO } else { (life * 2).min(settle).max(STABLE_TIME) };

@@ -5,8 +5,8 @@ use super::shared_folders::SharedFolders;
 use super::volumes::VolumeJournal;
 use super::{GRACE_PERIOD, Simulated};
 use crate::output::abnormal_ends::AbnormalEnds;
-use crate::output::scanner_of;
 use crate::output::{keep_line, mark_start, with_abort_message};
+use crate::output::{scanner_of, signal_name};
 use crate::platform::exit_status;
 use crate::processes::assertions::Assertions;
 use crate::processes::command_result::without_variables;
@@ -519,13 +519,7 @@ impl Program<Server> for Jobs {
     fn expects_end(&self, program: &str, ending: Ending) -> bool {
         let how = match ending {
             Ending::Status(status) => status.to_string(),
-            // Its text is like `signal: 4 (SIGILL)`.
-            Ending::Signal(signal) => exit_status(signal)
-                .to_string()
-                .split(['(', ')'])
-                .nth(1)
-                .unwrap_or_default()
-                .to_owned(),
+            Ending::Signal(signal) => signal_name(exit_status(signal)).unwrap_or_default(),
             Ending::GaveUp => return false,
         };
         let forms = [program, &how, &format!("{program} {how}")];

@@ -17,6 +17,7 @@ use schism_recording::trace::TEST_PROPERTY;
 use schism_report::explain::format_duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
+use std::process::ExitStatus;
 use std::time::Duration;
 
 /// Maximum number of commands that run at once. Further ones wait.
@@ -310,7 +311,7 @@ fn failure_of(name: &str, status: i32, printed: &str, at: Time) -> Result<TestRe
     if !tests.is_empty() && is_end_by_signal(status) {
         tests.push(END_BY_SIGNAL.to_owned());
     }
-    let (status, output) = (exit_status(status).to_string(), describe_output(&text));
+    let (status, output) = (exit_status(status), describe_output(&text));
     let others = match tests.len() {
         0 | 1 => String::new(),
         count => {
@@ -322,7 +323,7 @@ fn failure_of(name: &str, status: i32, printed: &str, at: Time) -> Result<TestRe
     };
     let details = shorten(&format!("{others} {output}"), QUOTED_MAX / tests.len().max(1));
     // Without the name of a test, only the message in the headline tells the failures of a command apart.
-    let message = tests.is_empty().then(|| last_message(&text, &status)).flatten();
+    let message = tests.is_empty().then(|| last_message(&text, status)).flatten();
     let message = message.map(|it| format!(", after `{it}`")).unwrap_or_default();
     let violation = Violation {
         failure: Failure { property: TEST_PROPERTY.to_owned(), clause: format!("{name} fails") },
@@ -337,7 +338,7 @@ fn failure_of(name: &str, status: i32, printed: &str, at: Time) -> Result<TestRe
 }
 
 /// The last error in an output with the function in which it arose, or else the last line.
-fn last_message(printed: &str, status: &str) -> Option<String> {
+fn last_message(printed: &str, status: ExitStatus) -> Option<String> {
     let cause = Some(cause_of_end(printed, status)).filter(|cause| !cause.is_empty());
     let message = cause.or_else(|| Some(printed.lines().next_back()?.trim().to_owned()))?;
     Some(match message.char_indices().nth(MESSAGE_MAX) {

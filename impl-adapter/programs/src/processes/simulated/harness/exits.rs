@@ -15,18 +15,19 @@ use schism::verdict::Violation;
 use schism::{NodeId, Time};
 use schism_core::fault::FaultKind;
 use schism_linux_kernel::{Ending, ErrorExit, ProcessRole};
-use schism_linux_node::Defect;
+use schism_linux_node::{Defect, DefectKind};
 use schism_recording::trace::{End, Remarks};
+use std::process::ExitStatus;
 use std::time::Duration;
 
 /// The time after which a control case starts a service again that has ended.
 const CONTROL_RESTART: Duration = Duration::from_secs(2);
 
-/// In words, such as `exit status: 1`. `None` if the kernel has given up.
-fn describe_ending(ending: Ending) -> Option<String> {
+/// `None` if the kernel has given up.
+fn status_of(ending: Ending) -> Option<ExitStatus> {
     match ending {
-        Ending::Status(status) => Some(exit_status(status << 8).to_string()),
-        Ending::Signal(signal) => Some(exit_status(signal).to_string()),
+        Ending::Status(status) => Some(exit_status(status << 8)),
+        Ending::Signal(signal) => Some(exit_status(signal)),
         Ending::GaveUp => None,
     }
 }
@@ -77,7 +78,7 @@ impl SystemHarness {
         crash: Option<&Defect>,
     ) {
         let found = self.find_disturbance(run, (exit.node, stage), crash);
-        if let Some((at, disturbance)) = found.filter(|_| exit.has_failed) {
+        if let Some((at, disturbance)) = found.filter(|_| exit.has_failed()) {
             let end = exit.tolerated(at, situation, disturbance, crash);
             self.observations.abnormal_ends.borrow_mut().add(&end);
         }
@@ -93,7 +94,7 @@ impl SystemHarness {
             ProcessRole::Main => Situation::Stop,
             ProcessRole::Worker | ProcessRole::Helper => Situation::Child(exit),
         });
-        let status = &describe_ending(exit.ending).unwrap_or_default();
+        let status = status_of(exit.ending).unwrap_or_default();
         let printed = &printable(&exit.last_output);
         let end = AbnormalEnd { node, at, situation, disturbance, status, printed, crash: None };
         self.observations.abnormal_ends.borrow_mut().add(&end);
@@ -117,9 +118,11 @@ impl SystemHarness {
             }
         }
         for (node, stage, defect) in self.observations.defects.take() {
-            if defect.is_crash() && self.has_bad_files(run, node, stage, Some(&defect)) {
-                let (has_failed, is_in_set_up, was_ready) = (true, false, stage.was_ready);
-                let exit = Exit { node, has_failed, status: "", log: "", is_in_set_up, was_ready };
+            if let DefectKind::Crash(signal) = defect.kind
+                && self.has_bad_files(run, node, stage, Some(&defect))
+            {
+                let (status, was_ready) = (exit_status(signal), stage.was_ready);
+                let exit = Exit { node, status, log: "", is_in_set_up: false, was_ready };
                 self.tolerate_exit(run, (&exit, stage), None, Some(&defect));
                 continue;
             }
@@ -166,7 +169,7 @@ impl SystemHarness {
         if ending == Ending::Status(0) && !is_sidecar && self.complete_service(run, node) {
             return;
         }
-        let Some(status) = describe_ending(ending) else { return };
+        let Some(status) = status_of(ending) else { return };
         // A step may have ended this life in the meantime.
         let is_current = run.node(node).is_some_and(|server| server.machine.has_ended());
         let (stage, mut crash) =
@@ -190,8 +193,7 @@ impl SystemHarness {
         let (system, now) = (&self.system.system, self.uptime(run));
         let is_in_set_up = self.state.borrow().progress < Progress::Begun;
         let log = printable(&self.logs[node.index()].borrow());
-        let (has_failed, was_ready) = (ending != Ending::Status(0), stage.was_ready);
-        let exit = Exit { node, has_failed, status: &status, log: &log, is_in_set_up, was_ready };
+        let exit = Exit { node, status, log: &log, is_in_set_up, was_ready: stage.was_ready };
         let settle = self.header.timing.settle;
         let decision = self.state.borrow_mut().restarts.decide(system, &exit, now, settle);
         let (name, mut output) = (system.name_of(node), self.last_output(node));
@@ -216,16 +218,16 @@ impl SystemHarness {
                 return take_down(run);
             }
             None if is_in_set_up => {
-                (EXIT, describe_failed_start(name, is_sidecar, &status, &output))
+                (EXIT, describe_failed_start(name, is_sidecar, status, &output))
             }
-            None => (EXIT, describe_exit(name, is_sidecar, &status, &output)),
+            None => (EXIT, describe_exit(name, is_sidecar, status, &output)),
         };
         let Some(text) = self.explain_exit(run, &exit, missed_host, text) else { return };
         let (trace, at) = run.extend_trace();
         let end = clause.violation(at.time, vec![node], text);
         trace.remarks.violation = Some(match crash {
             Some(crash) => Violation { failure: crash.identify(end.failure), ..end },
-            None => with_cause(system, end, &log, &status),
+            None => with_cause(system, end, &log, status),
         });
         trace.remarks.exited.extend((!is_sidecar).then_some(node));
         run.end(End::Open);
