@@ -5,6 +5,7 @@ use super::{NodeSpec, Topology};
 use crate::search_path::{STANDARD_PATH, find_executable, find_program, is_executable};
 use crate::template::Template;
 use schism::Error;
+use schism_base::text::without_mark;
 use std::collections::BTreeSet;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -43,7 +44,7 @@ fn find_obstacle(file: &Path, path: Option<&str>) -> Option<String> {
         return Some("is not executable; try `chmod +x`".to_owned());
     }
     let line = first_line(file)?;
-    let Some(command) = line.trim_start_matches('\u{feff}').strip_prefix("#!") else {
+    let Some(command) = without_mark(&line).strip_prefix("#!") else {
         // A shell runs such a file.
         return line.ends_with('\r').then(|| CRLF.to_owned());
     };
@@ -56,7 +57,7 @@ fn find_obstacle(file: &Path, path: Option<&str>) -> Option<String> {
     if line.ends_with('\r') && !(words.len() > 1 && interpreter.contains("perl")) {
         return Some(CRLF.to_owned());
     }
-    if line.starts_with('\u{feff}') && !interpreter.ends_with("/sh") {
+    if without_mark(&line) != line && !interpreter.ends_with("/sh") {
         return Some("has a byte order mark before `#!`; save it without one".to_owned());
     }
     if interpreter.starts_with('/') && !Path::new(interpreter).exists() {

@@ -8,6 +8,7 @@ use super::role_names::role_name;
 use super::values::{Canonical, REMOVED, canonical_name, to_text};
 use super::{PUT_GET_DELETE, absolute_folder, compose};
 use crate::tools::ContainerTools;
+use schism_base::text::without_mark;
 use schism_core::secrets::Secrets;
 use serde::de::{Deserialize, DeserializeOwned, IntoDeserializer};
 use std::collections::{BTreeMap, BTreeSet};
@@ -167,8 +168,7 @@ impl Document {
     /// Reads one file, without following `extends`.
     fn parse(name: &str, text: &str) -> Result<Document, KeyErrors> {
         // A carriage return in a string of several lines would become part of a command.
-        let mut text =
-            text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
+        let mut text = without_mark(text).replace("\r\n", "\n").replace('\r', "\n");
         // Text that was copied from a page may have non-breaking spaces around its keys.
         if text.contains('\u{a0}') && DeTable::parse(&text).is_err() {
             text = with_plain_spaces(&text);

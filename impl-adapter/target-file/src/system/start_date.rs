@@ -5,12 +5,14 @@ use super::errors::KeyErrors;
 use super::keys::SystemKeys;
 use super::{Topology, invalid};
 use base64::prelude::{BASE64_STANDARD, Engine};
+use jiff::civil::date;
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::Offset;
 use schism_linux_types::{ImageFile, ImageRoot, START_DATE};
 use std::collections::{BTreeSet, VecDeque};
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use toml::value::{Datetime, Offset};
 
 const DAY: u64 = 86_400;
 /// A certificate that has expired before 2026 is taken for a test fixture that is meant to be invalid.
@@ -24,17 +26,14 @@ const FOLDERS_MAX: usize = 500;
 const SKIPPED: &str = "ca-certificates ca-trust include lib lib64 node_modules proptest-regressions share \
     site-packages target vendor";
 
-/// The seconds since 1970 for a date, or a time of RFC 3339.
+/// The seconds since 1970 for a date or a time of RFC 3339, to the minute. Without an offset, it is in UTC.
 fn parse_date(text: &str) -> Option<u64> {
-    let Datetime { date, time, offset } = text.parse().ok()?;
-    let date = date.filter(|date| date.year >= 1970)?;
-    // In a year that begins in March, the leap day comes last.
-    let year = u64::from(date.year) - u64::from(date.month < 3);
-    let day = (153 * ((u64::from(date.month) + 9) % 12) + 2) / 5 + u64::from(date.day);
-    let days = year * 365 + year / 4 - year / 100 + year / 400 + day - 719_469;
-    let minutes = time.map_or(0, |time| u64::from(time.hour) * 60 + u64::from(time.minute));
-    let ahead = if let Some(Offset::Custom { minutes }) = offset { minutes } else { 0 };
-    (days * DAY + minutes * 60).checked_add_signed(-60 * i64::from(ahead))
+    let pieces = Pieces::parse(text).ok()?;
+    let time = pieces.date().to_datetime(pieces.time().unwrap_or_default());
+    // A `Timestamp` ends before the last day of 9999, on which many certificates expire.
+    let seconds = time.duration_since(date(1970, 1, 1).into()).as_secs();
+    let ahead = pieces.to_numeric_offset().map_or(0, Offset::seconds);
+    u64::try_from(seconds - i64::from(ahead)).ok().map(|seconds| seconds - seconds % 60)
 }
 
 /// Reads a `Time` of RFC 5280, section 4.1.2.5, to the minute. Also returns the bytes after it.
@@ -45,9 +44,8 @@ fn read_time(bytes: &[u8]) -> Option<(u64, &[u8])> {
         [0x18, 15, rest @ ..] => ("", rest.split_at_checked(15)?),
         _ => return None,
     };
-    let text = format!("{century}{}", str::from_utf8(text).ok().filter(|it| it.is_ascii())?);
-    let [year, month, day, hour, minute] = [0..4, 4..6, 6..8, 8..10, 10..12].map(|at| &text[at]);
-    Some((parse_date(&format!("{year}-{month}-{day}T{hour}:{minute}:00Z"))?, rest))
+    let text = format!("{century}{}", str::from_utf8(text).ok()?);
+    Some((parse_date(&format!("{}T{}", text.get(..8)?, text.get(8..12)?))?, rest))
 }
 
 /// The validity of each certificate in a file: a sequence of two times, in PEM or anywhere in binary data.
@@ -173,7 +171,18 @@ mod tests {
     fn dates_are_those_of_gnu_date() {
         assert_eq!(parse_date("2030-01-01"), Some(START_DATE));
         assert_eq!(parse_date("2028-02-29T13:30:00+01:00"), Some(1_835_440_200));
+        assert_eq!(parse_date("2028-02-29 12:30:59Z"), Some(1_835_440_200));
         assert_eq!(parse_date("2027-02-29"), None);
+        assert_eq!(parse_date("1969-12-31"), None);
+    }
+
+    #[test]
+    fn both_kinds_of_certificate_times_are_read() {
+        for bytes in [&b"\x17\x0d280229123059Z"[..], b"\x18\x0f20280229123059Z"] {
+            assert_eq!(read_time(bytes), Some((1_835_440_200, &[][..])));
+        }
+        // RFC 5280 gives this time to a certificate that never expires.
+        assert!(read_time(b"\x18\x0f99991231235959Z").is_some_and(|(end, _)| end > EXPIRY_MIN));
     }
 
     #[test]

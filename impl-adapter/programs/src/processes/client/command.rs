@@ -20,6 +20,7 @@ use crate::processes::process_tree::ProcessTree;
 use crate::processes::workload::ClientOp;
 use schism::NodeId;
 use schism::spec::workload::{Access, Op, Ret};
+use schism_base::text::without_mark;
 use schism_linux_kernel::START_VARIABLE;
 use schism_recording::behaviour::Account;
 use schism_recording::trace::NOT_SENT;
@@ -294,8 +295,7 @@ fn invalid_answer(line: &str, expected: &str) -> RequestError {
 
 /// The `RESULT` of the answer `{"ok":RESULT}`.
 fn parse_result(line: &str) -> Result<Value> {
-    let answer: Value =
-        serde_json::from_str(line.trim_start_matches('\u{feff}')).unwrap_or_default();
+    let answer: Value = serde_json::from_str(without_mark(line)).unwrap_or_default();
     let is_unset = |value: &Value| value.is_null() || *value == false || *value == "";
     let has_error = !is_unset(&answer["error"]);
     if answer["refused"] == true && answer["unknown"] != true {

@@ -4,6 +4,7 @@
 use super::used_files::Invocation;
 use crate::processes::process_tree::ProcessTree;
 use schism::internal::Stopwatch;
+use schism_base::text::without_mark;
 use schism_core::campaign::is_cancelled;
 use std::io::{BufRead, BufReader, PipeReader, Read, Write};
 use std::process::{Command, ExitStatus, Stdio};
@@ -162,7 +163,7 @@ fn forward_lines(
         let mut line = Vec::new();
         while let Ok(1..) = pipe.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line) {
             let text = String::from_utf8_lossy(&line);
-            let text = text.trim_start_matches('\u{feff}').trim_end().to_owned();
+            let text = without_mark(&text).trim_end().to_owned();
             if sender.send(Some((stream, text))).is_err()
                 || !line.ends_with(b"\n") && pipe.skip_until(b'\n').is_err()
             {

@@ -341,8 +341,5 @@ fn failure_of(name: &str, status: i32, printed: &str, at: Time) -> Result<TestRe
 fn last_message(printed: &str, status: ExitStatus) -> Option<String> {
     let cause = Some(cause_of_end(printed, status)).filter(|cause| !cause.is_empty());
     let message = cause.or_else(|| Some(printed.lines().next_back()?.trim().to_owned()))?;
-    Some(match message.char_indices().nth(MESSAGE_MAX) {
-        Some((end, _)) => format!("{}…", &message[..end]),
-        None => message,
-    })
+    Some(shorten(&message, MESSAGE_MAX))
 }

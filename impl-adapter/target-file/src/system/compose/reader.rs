@@ -3,6 +3,7 @@
 use super::project::Project;
 use crate::tools::ContainerTools;
 use schism::internal::env_var;
+use schism_base::text::without_mark;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -34,7 +35,7 @@ pub(super) fn read_project(
     };
     let text = String::from_utf8(bytes).map_err(|_| "it is not UTF-8 text: save it as UTF-8")?;
     // The output keeps each `$` doubled, so that Compose could read it again.
-    let json = serde_json::from_str(&text.trim_start_matches('\u{feff}').replace("$$", "$"));
+    let json = serde_json::from_str(&without_mark(&text).replace("$$", "$"));
     let mut project = parse_project(json.map_err(|error| format!("expected JSON: {error}"))?)?;
     // Compose has copied these variables to `environment`, but some versions keep the key.
     for service in project.services.values_mut().filter(|_| !is_json(path)) {
