@@ -55,6 +55,7 @@ pub use probe::{Probe, ProbeRequest, is_probe};
 pub use remarks::QUIET_WAIT;
 pub use restart::RestartPolicy;
 pub use schema::json_schema;
+pub use search_order::SearchPath;
 pub use show::show;
 pub use source::{NodeSource, Source};
 pub use test_folder::TestFolder;

@@ -350,7 +350,7 @@ impl Clients {
 
     /// How long a new client may take to start. Only commands need time for that.
     pub(super) fn start_max(&self) -> Duration {
-        match self.0.system.client.command() {
+        match self.0.system.clients.kind.command() {
             Some(_) => self.0.command_start.get().map_or(COMMAND_START_MAX, |start| *start * 2),
             None => Duration::ZERO,
         }
@@ -389,7 +389,7 @@ impl Clients {
     ) -> Reply<AnyRet> {
         let mut reply = self.send(node, connection, &(workload.to_request)(op)).await;
         // A linearizable store may skip a delete only if the key has no value, which is the effect of a delete.
-        if self.0.system.promise == Promise::Linearizable
+        if self.0.system.claims.promise == Promise::Linearizable
             && reply.problem.take_if(|problem| problem.text() == NOTHING_TO_DELETE).is_some()
         {
             reply.answer = Some(ClientRet::BuiltIn(Ret::Done));
@@ -491,7 +491,7 @@ impl Clients {
         let (RequestError::Unknown(text) | RequestError::Refused(text)) = &error else {
             return error;
         };
-        let own = &self.0.system.own_errors;
+        let own = &self.0.system.clients.own_errors;
         match own.redirect_target(text).and_then(|name| self.address_of(name)) {
             Some(address) => {
                 RequestError::Redirect { authority: address.to_string(), resend: Resend::Unchanged }
@@ -520,7 +520,7 @@ impl Clients {
         let limit = self.0.timeout.as_millis();
         let late = format!("no answer within {limit} ms (`client-timeout`)");
         // Until a client command has answered once, it is as likely the cause as the node.
-        if self.0.system.client.command().is_some() && self.0.command_start.get().is_none() {
+        if self.0.system.clients.kind.command().is_some() && self.0.command_start.get().is_none() {
             format!("{late} and the {COMMAND_START_MAX:?} that the client command gets to start")
         } else {
             late
@@ -529,9 +529,12 @@ impl Clients {
 
     async fn connect(&self, node: NodeId, resend: &Resend) -> Result<Driver> {
         let endpoint = &self.0.endpoints[node.index()];
-        let (address, login) = (endpoint.address, &self.0.system.login);
-        let client =
-            if endpoint.serves_clients { &self.0.system.client } else { &ClientKind::Missing };
+        let (address, login) = (endpoint.address, &self.0.system.clients.login);
+        let client = if endpoint.serves_clients {
+            &self.0.system.clients.kind
+        } else {
+            &ClientKind::Missing
+        };
         Ok(match client {
             ClientKind::Missing => {
                 return Err(RequestError::Refused("it serves no clients".to_owned()));

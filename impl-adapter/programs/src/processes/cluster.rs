@@ -174,40 +174,58 @@ pub(super) struct ProcessCluster<H> {
     groups: Vec<GroupState>,
     /// The time of the last fault or change of a leader.
     last_change: watch::Sender<Instant>,
-    /// Number of actions so far that change no members.
-    actions_begun: usize,
-    next_contact: Option<super::action_state::ChosenContact>,
-    /// Whether the steps begin before the cluster has formed.
-    begins_unformed: bool,
-    /// Whether the setup leaves the first write to the steps.
-    skips_setup_write: bool,
-    /// The nodes that do not open their optional port without faults, and so are ready without it.
-    unused_ports: Vec<NodeId>,
-    /// When the simulator was last told what the setup waits for.
-    last_wait_report: Option<Instant>,
+    actions: ActionProgress,
+    set_up: SetUp,
     upgrade_jobs: Vec<UpgradeJob>,
     hosted: Vec<hosted_roles::HostedRole>,
     clients: Clients,
     sessions: Sessions,
     monitor: Monitor,
-    /// The digests before the run, if it is to show that a write changes them.
-    first_digests: Vec<Vec<DataDigest>>,
-    /// The nodes that serve clients without faults, if several can; `None` until that is known.
-    first_serving: Option<Vec<NodeId>>,
     /// The clients that write without a pause until all faults have ended.
     writers: Option<Writers>,
-    /// The backup from which the cluster has its first data, if it has any, and the node at which it was taken.
-    begins_with: Option<(PathBuf, NodeId)>,
+    backups: Backups,
     /// The number of nodes whose health checks have succeeded after all faults.
     healthy_nodes: u64,
-    /// The backups that were taken.
-    backups: Vec<Backup>,
-    /// Why a backup failed that no fault disturbed.
-    backup_error: Option<String>,
     sender: UnboundedSender<ClusterEvent>,
     events: UnboundedReceiver<ClusterEvent>,
     /// Dropped last, after all tasks.
     hosts: H,
+}
+
+/// The actions of the operator in one run.
+#[derive(Default)]
+struct ActionProgress {
+    /// Number of actions so far that change no members.
+    begun: usize,
+    next_contact: Option<super::action_state::ChosenContact>,
+}
+
+/// The options of the setup, and its findings about a cluster without faults.
+#[derive(Default)]
+struct SetUp {
+    /// Whether the steps begin before the cluster has formed.
+    begins_unformed: bool,
+    /// Whether the setup leaves the first write to the steps.
+    skips_write: bool,
+    /// The nodes that do not open their optional port without faults, and so are ready without it.
+    unused_ports: Vec<NodeId>,
+    /// When the simulator was last told what the setup waits for.
+    last_wait_report: Option<Instant>,
+    /// The digests before the run, if it is to show that a write changes them.
+    first_digests: Vec<Vec<DataDigest>>,
+    /// The nodes that serve clients without faults, if several can; `None` until that is known.
+    first_serving: Option<Vec<NodeId>>,
+}
+
+/// The backups of one run.
+#[derive(Default)]
+struct Backups {
+    /// The backup from which the cluster has its first data, if it has any, and the node at which it was taken.
+    restored: Option<(PathBuf, NodeId)>,
+    /// The backups that were taken.
+    taken: Vec<Backup>,
+    /// Why a backup failed that no fault disturbed.
+    error: Option<String>,
 }
 
 /// The leadership of one group.
@@ -348,25 +366,21 @@ where
             workload,
             state: ClusterState::new(schedule),
             groups: system.groups.iter().map(|_| GroupState::default()).collect(),
-            last_wait_report: None,
+            set_up: SetUp {
+                begins_unformed: schedule.begins_unformed(),
+                skips_write: schedule.skips_setup_write(),
+                ..SetUp::default()
+            },
             last_change: watch::Sender::new(Instant::now()),
-            actions_begun: 0,
-            next_contact: None,
-            begins_unformed: schedule.begins_unformed(),
-            skips_setup_write: schedule.skips_setup_write(),
-            unused_ports: Vec::new(),
+            actions: ActionProgress::default(),
             upgrade_jobs: UpgradeJob::of_roles(&system.roles),
             hosted: Vec::new(),
             clients: clients(Vec::new()),
             sessions: Sessions::default(),
             monitor: Monitor::default(),
-            first_digests: Vec::new(),
-            first_serving: None,
             writers: None,
-            begins_with: None,
+            backups: Backups::default(),
             healthy_nodes: 0,
-            backups: Vec::new(),
-            backup_error: None,
             sender,
             events,
             hosts,
@@ -438,7 +452,7 @@ where
         values: &dyn Fn(&str) -> String,
     ) -> Vec<String> {
         let leader = self.chosen_leader(node);
-        let failover = self.spec_of(node).failover.as_ref();
+        let failover = self.spec_of(node).replication.failover.as_ref();
         let follower = failover.and_then(|failover| failover.follower.as_ref());
         template.fill(&Values(values), follower.filter(|_| leader != Some(node)))
     }
@@ -464,8 +478,9 @@ where
             "members" | QUOTED_MEMBERS => {
                 let member = |node| {
                     let spec = self.spec_of(node);
-                    let quoted = spec.quoted_member.as_ref().filter(|_| name == QUOTED_MEMBERS);
-                    let member = quoted.or(spec.member.as_ref())?;
+                    let quoted =
+                        spec.replication.quoted_member.as_ref().filter(|_| name == QUOTED_MEMBERS);
+                    let member = quoted.or(spec.replication.member.as_ref())?;
                     Some(member.fill(&Values(&|name| self.value(name, node)), None).join(" "))
                 };
                 members().filter_map(member).collect::<Vec<String>>().join(",")
@@ -525,22 +540,22 @@ where
             std::mem::replace(&mut state.is_upgraded, state.will_be_upgraded) != state.is_upgraded;
         state.lacks_files |= is_new || has_new_version;
         let spec = Arc::clone(self.spec_of(node));
-        if spec.failover.is_some() && self.chosen_leader(node).is_none() {
+        if spec.replication.failover.is_some() && self.chosen_leader(node).is_none() {
             self.set_leader(self.system.group_of(node), Some(node));
         }
-        let join = spec.failover.as_ref().and_then(|failover| failover.join.as_ref());
+        let join = spec.replication.failover.as_ref().and_then(|failover| failover.join.as_ref());
         let join = join.filter(|_| !self.leads(node));
         let has_new_files = is_new
             || join.is_some()
-            || self.nodes[node.index()].lacks_files && !spec.files.is_empty();
-        if is_new && join.is_none() && spec.prepares_once {
+            || self.nodes[node.index()].lacks_files && !spec.preparation.files.is_empty();
+        if is_new && join.is_none() && spec.preparation.runs_once {
             self.prepare_folder(node).await?;
         }
         self.write_files(node).await?;
         if let Some(join) = join {
             self.hosts.shell(node).run(&self.fill(join, node)).await?;
         } else if is_new {
-            if !spec.prepares_once && !self.hosts.keeps_preparation(node) {
+            if !spec.preparation.runs_once && !self.hosts.keeps_preparation(node) {
                 self.prepare_folder(node).await?;
             }
             self.restore(node).await?;
@@ -590,12 +605,12 @@ where
             node,
             group,
             incarnation: self.state.nodes[node.index()].incarnation,
-            ready: fill(&spec.ready),
+            ready: fill(&spec.monitoring.ready),
             leads: fill(&queries.leads),
             term: queries.term.as_ref().map(|query| self.reader(query, node)),
             shell: self.hosts.shell(node),
             address: self.client_address(node),
-            has_port: spec.has_port() && !self.unused_ports.contains(&node),
+            has_port: spec.has_port() && !self.set_up.unused_ports.contains(&node),
             clients: self.clients.clone(),
             leader: self.group_of(node).leader.subscribe(),
             last_change: self.last_change.subscribe(),
@@ -638,7 +653,7 @@ where
 
     /// See [`Backend::server`].
     fn choose_server(&self, turn: usize) -> Option<NodeId> {
-        if self.system.requests_go_to_leader {
+        if self.system.clients.requests_go_to_leader {
             // A leader that was replaced may not know it yet.
             let leaders = self
                 .state
@@ -762,7 +777,7 @@ where
     fn followed_leader(&self, node: NodeId) -> Option<NodeId> {
         let state = &self.nodes[node.index()];
         self.state.node(node).is_up.then_some(())?;
-        if self.spec_of(node).failover.is_some() {
+        if self.spec_of(node).replication.failover.is_some() {
             return self
                 .chosen_leader(node)
                 .filter(|leader| *leader == node || self.state.node(node).is_ready);

@@ -62,7 +62,7 @@ pub(super) struct Judge {
 impl Judge {
     /// `None` if the system has no judge.
     pub(super) fn of<W: Workload>(system: &Topology) -> Option<Arc<Judge>> {
-        let (command, system) = (system.judge.clone()?, Arc::new(system.clone()));
+        let (command, system) = (system.claims.judge.clone()?, Arc::new(system.clone()));
         let (decisions, rejections, idle, timeouts, usual_lines) = Default::default();
         Some(Arc::new(Judge {
             system,
@@ -129,7 +129,7 @@ impl Judge {
     fn invocation(&self, input: &str) -> Invocation {
         Invocation {
             words: self.command.command.fill(&Values(&|_| String::new()), None),
-            path: self.system.program_path(),
+            path: self.system.path.variable(),
             input: input.to_owned(),
             timeout: self.command.timeout,
         }

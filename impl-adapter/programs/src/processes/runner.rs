@@ -114,7 +114,7 @@ impl System {
         &self,
         save_history: SaveHistory<AnyWorkload>,
     ) -> Option<Check<External<AnyWorkload>>> {
-        self.topology.workload?;
+        self.topology.load.workload?;
         let system = self.clone().with_working_version(TimeKind::Real).into_topology();
         Some(check_with_promise(system, save_history))
     }
@@ -238,16 +238,16 @@ fn check_of<W: Workload>(
     save_history: HistorySaver<W>,
 ) -> Check<External<W>> {
     let timing = Timing {
-        client_timeout: system.client_timeout,
+        client_timeout: system.times.client_timeout,
         linger: if system.has_other_operations() { TRANSACTION_LINGER } else { LINGER },
-        settle: system.settle,
+        settle: system.times.settle,
         ..Timing::DEFAULT
     };
     let system = Arc::new(system);
     let runner = real_time_runner(Arc::clone(&system), ErasedWorkload::of::<W>(), judge.clone());
     let mut new = schism::check::check_on(TypedRunner { runner, save_history })
         .with_default_settle(super::system::SETTLE)
-        .survives(system.survives.clone())
+        .survives(system.claims.survives.clone())
         .nodes(system.nodes..=system.nodes)
         .with_usual_sizes(system.usual_sizes())
         .timing(timing);
@@ -257,23 +257,27 @@ fn check_of<W: Workload>(
     if let Some(judge) = judge {
         new.subject.add_for_clients(judge);
     }
-    new = system.skipped_clauses.iter().fold(new, |new, clause| new.skip_clause(clause.name()));
-    if system.has_sticky_clients {
+    new = system
+        .claims
+        .skipped_clauses
+        .iter()
+        .fold(new, |new, clause| new.skip_clause(clause.name()));
+    if system.clients.are_sticky {
         new = new.sticky_clients();
     }
-    if system.sets_settle {
+    if system.times.sets_settle {
         new = new.with_chosen_settle();
     }
-    if let Some(time) = system.longest_timeout {
+    if let Some(time) = system.times.longest_timeout {
         new = new.longest_timeout(time);
     }
-    if let Some(claim) = system.availability.clone() {
+    if let Some(claim) = system.claims.availability.clone() {
         new = new.availability(claim);
     }
-    for (kind, level) in &system.warning_levels {
+    for (kind, level) in &system.claims.warning_levels {
         new = new.warning(*kind, *level);
     }
-    if let Some(claim) = system.membership {
+    if let Some(claim) = system.claims.membership {
         new = new.property(claim.property());
     }
     if system.has_backups() { new.property(RestoresBackups::default()) } else { new }

@@ -108,7 +108,7 @@ impl Simulated {
             let alias = Alias::new("current", &current);
             let directory = alias.path();
             aliases.push(alias);
-            let own = Topology::from_source(&source).ok().and_then(|system| system.path);
+            let own = Topology::from_source(&source).ok().and_then(|system| system.path.folders);
             MachinePaths { source, directory, programs: search_path(&self.system, own), aliases }
         })
     }
@@ -194,10 +194,10 @@ fn search_path(system: &Topology, own: Option<String>) -> String {
     let extend = |own: Option<String>| {
         own.map_or(STANDARD_PATH.into(), |own| format!("{STANDARD_PATH}:{own}"))
     };
-    let standard = extend(system.path.clone());
+    let standard = extend(system.path.folders.clone());
     // If `path` comes first, the commands have it among their variables.
     let users = schism::internal::env_var("PATH").unwrap_or_default();
-    let whole = system.path.as_ref().map_or(users.clone(), |own| format!("{users}:{own}"));
+    let whole = system.path.folders.as_ref().map_or(users.clone(), |own| format!("{users}:{own}"));
     let needed = system.possible_programs().into_iter().filter_map(|name| {
         let program = find_program(name, &whole)?;
         let usual = find_program(name, &standard).and_then(|usual| usual.canonicalize().ok());
@@ -256,9 +256,11 @@ impl SimulatedProcesses {
 /// each failure.
 fn verify_moves(system: &Topology) -> Result<(), &'static str> {
     let has_address = |part: &NodeSpec| {
-        let mut templates = part.commands().chain(part.files.iter().map(|(_, content)| content));
-        let follower = part.failover.as_ref().and_then(|failover| failover.follower.as_ref());
-        part.member.as_ref().is_some_and(|member| member.mentions("host"))
+        let mut templates =
+            part.commands().chain(part.preparation.files.iter().map(|(_, content)| content));
+        let follower =
+            part.replication.failover.as_ref().and_then(|failover| failover.follower.as_ref());
+        part.replication.member.as_ref().is_some_and(|member| member.mentions("host"))
             || follower.is_some_and(|follower| follower.mentions("leader_host"))
             || templates.any(|template| template.mentions("leader_host"))
     };
@@ -326,7 +328,7 @@ impl SimulatedSystem for SimulatedProcesses {
         system.verify_installed()?;
         system.verify_claimed_actions(claim)?;
         system.verify_parts_of_claim(claim)?;
-        if system.client.command().is_some_and(|command| command.mentions("dir")) {
+        if system.clients.kind.command().is_some_and(|command| command.mentions("dir")) {
             return Err(Error::new(
                 "`client` uses {dir}, and a simulated client sees no files of a node",
             ));

@@ -176,7 +176,7 @@ impl ErasedWorkload {
                 allows_stale_reads: |system| W::lag_tolerant_property(system).is_some(),
                 judge_responses: |system, run, history| {
                     let mut property = W::lag_tolerant_property(system)?;
-                    if system.has_sticky_clients {
+                    if system.clients.are_sticky {
                         property = with_sticky_sessions(property);
                     }
                     find_violation(&[property], run, &restore::<W>().history(history))
@@ -239,11 +239,11 @@ fn add_model_checker<S: Spec>(promise: Promise, check: Check<External<S>>) -> Ch
 /// The property of [`add_model_checker`] that allows stale reads. With a `judge`, the final reads also wait for
 /// `keeps writes`, which needs no further process.
 fn lag_tolerant_model_property<S: Spec>(system: &Topology) -> Option<PromisedProperty<S>> {
-    Some(match system.promise {
+    Some(match system.claims.promise {
         Promise::Consistent(model) => Arc::new(Consistent::new(model)),
         Promise::Eventual => Arc::new(EventuallyConsistent::default()),
         Promise::DurableAfterFlush => return None,
-        promise if promise.keeps_writes() || system.judge.is_some() => {
+        promise if promise.keeps_writes() || system.claims.judge.is_some() => {
             Arc::new(KeepsWrites::default())
         }
         _ => return None,

@@ -78,7 +78,7 @@ impl NodeSpec {
             !name.starts_with('/')
                 && name != command.program()
                 && Some(command) != self.client.command()
-                && self.files.iter().all(|(written, _)| written != name)
+                && self.preparation.files.iter().all(|(written, _)| written != name)
                 && Path::new(&self.source.keys.scope.here).join(name).is_file()
         };
         command.paths().into_iter().map(|path| path.display().to_string()).filter(is_misplaced)
@@ -116,17 +116,17 @@ impl Topology {
             find_obstacle(file, path).map(|obstacle| format!("{} {obstacle}", file.display()))
         };
         let of_part = |part: &NodeSpec| {
-            let path = format!("{}:{STANDARD_PATH}", part.program_path());
+            let path = format!("{}:{STANDARD_PATH}", part.path.variable());
             part.host_commands().find_map(|command| {
                 let name = command.program();
                 let file = find_executable(name, &path).or_else(|| find_program(name, &path))?;
                 let own_paths = command.names().filter(|name| *name == "PATH").count();
-                let is_known = own_paths == usize::from(part.first_path.is_some());
+                let is_known = own_paths == usize::from(part.path.first.is_some());
                 describe(&file, is_known.then_some(&path))
             })
         };
         self.specs().find_map(of_part).or_else(|| {
-            let path = [self.test_path(), Some(self.program_path()), Some(STANDARD_PATH.into())];
+            let path = [self.test_path(), Some(self.path.variable()), Some(STANDARD_PATH.into())];
             let path = path.into_iter().flatten().collect::<Vec<String>>().join(":");
             let is_known = self.specs().all(|it| !it.source.keys.env.contains_key("PATH"));
             let tests = self.test_files().into_iter().filter(|_| self.test_container().is_none());
@@ -156,7 +156,8 @@ impl Topology {
 
     /// Adds a line for each folder of `path` that does not exist, such as a venv that was not created.
     fn with_missing_folders(&self, error: String) -> String {
-        let folders = self.specs().filter_map(|it| it.path.as_deref()).flat_map(|it| it.split(':'));
+        let folders =
+            self.specs().filter_map(|it| it.path.folders.as_deref()).flat_map(|it| it.split(':'));
         let is_missing =
             |it: &&str| !it.is_empty() && !is_package_folder(it) && !Path::new(it).is_dir();
         let missing: BTreeSet<&str> = folders.filter(is_missing).collect();

@@ -10,9 +10,9 @@ use schism_search::generate::{CaseStyle, Focus, Routing};
 impl Topology {
     pub fn case_style(&self) -> CaseStyle {
         // A session is a process of the client command, which may know only one node.
-        let has_fixed_sessions = self.promise.judges_sessions()
-            && self.client.command().is_some_and(Template::names_node);
-        let routing = match (self.requests_go_to_leader, has_fixed_sessions) {
+        let has_fixed_sessions = self.claims.promise.judges_sessions()
+            && self.clients.kind.command().is_some_and(Template::names_node);
+        let routing = match (self.clients.requests_go_to_leader, has_fixed_sessions) {
             (true, _) => Routing::MainRole,
             (false, true) => Routing::OwnNode,
             (false, false) => Routing::AnyNode,
@@ -20,11 +20,11 @@ impl Topology {
         CaseStyle::Focused(Focus {
             main_role: (self.has_leader() || self.has_further_leaders()).then_some("leader"),
             holds_elections: self.elects_leaders() || self.has_further_leaders(),
-            longest_pause: self.longest_pause,
+            longest_pause: self.times.longest_pause,
             routing,
             overlaps_requests: self.has_other_operations(),
             takes_backups: self.specs().any(|spec| spec.backup.is_some() && spec.has_client())
-                && self.requests_go_to_leader,
+                && self.clients.requests_go_to_leader,
         })
     }
 
@@ -35,11 +35,12 @@ impl Topology {
 
     /// The timing of a run. The target file sets the times that the schedule leaves at their defaults.
     pub fn complete_timing(&self, mut timing: Timing) -> Timing {
-        if timing.client_timeout == Timing::DEFAULT.client_timeout && self.sets_client_timeout {
-            timing.client_timeout = self.client_timeout;
+        if timing.client_timeout == Timing::DEFAULT.client_timeout && self.times.sets_client_timeout
+        {
+            timing.client_timeout = self.times.client_timeout;
         }
         if timing.settle == Timing::DEFAULT.settle {
-            timing.settle = self.settle;
+            timing.settle = self.times.settle;
         }
         timing
     }

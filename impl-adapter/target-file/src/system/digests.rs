@@ -100,7 +100,8 @@ fn named_in_parent(script: &Path) -> Vec<PathBuf> {
 
 impl NodeSpec {
     fn is_check(&self, command: &Template) -> bool {
-        let checks = [self.client.command(), self.judge.as_ref(), self.queries.digest.as_ref()];
+        let checks =
+            [self.client.command(), self.judge.as_ref(), self.replication.queries.digest.as_ref()];
         checks.into_iter().flatten().any(|check| std::ptr::eq(check, command))
     }
 }

@@ -260,7 +260,7 @@ impl Topology {
                             own way; say `facts = true` or `facts = false`";
             account.leave_out(Topic::Pattern, "inherited", sentence.to_owned());
         }
-        if !all.is_empty() || self.membership.is_some() {
+        if !all.is_empty() || self.claims.membership.is_some() {
             account.expect_facts(has_facts || !matched.matched.is_empty());
         }
         for name in all {

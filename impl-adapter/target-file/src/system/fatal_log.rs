@@ -40,8 +40,8 @@ impl Topology {
         has_printed: impl Iterator<Item = (NodeId, bool)>,
         account: &mut Account,
     ) {
-        for (node, has_printed) in
-            has_printed.filter(|it| self.spec_of(it.0).fatal_log.patterns().next().is_some())
+        for (node, has_printed) in has_printed
+            .filter(|it| self.spec_of(it.0).monitoring.fatal_log.patterns().next().is_some())
         {
             let name =
                 if self.named_roles().is_empty() { "the nodes" } else { &self.role_of(node).name };

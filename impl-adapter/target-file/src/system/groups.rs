@@ -43,7 +43,8 @@ pub(super) fn is_group_name(name: &str) -> bool {
 
 /// Whether the nodes of a role are configured with a list of just themselves.
 fn has_member_list(role: &Role) -> bool {
-    let mut texts = role.spec.commands().chain(role.spec.files.iter().map(|(_, content)| content));
+    let mut texts =
+        role.spec.commands().chain(role.spec.preparation.files.iter().map(|(_, content)| content));
     texts.any(|text| text.mentions("members") || text.mentions("each_member"))
 }
 
@@ -114,7 +115,7 @@ pub(super) fn resolve(
         Ok(())
     };
     for (name, members) in by_key {
-        let is_promoted = |role: &&Role| role.spec.failover.is_some();
+        let is_promoted = |role: &&Role| role.spec.replication.failover.is_some();
         if members.iter().any(is_promoted)
             && members.iter().any(|role| role.spec.has_leader() && !is_promoted(role))
         {
@@ -135,7 +136,7 @@ pub(super) fn resolve(
                 format!("no role `{unknown}` has nodes{near}"),
             ));
         }
-        let members = roles().filter(|role| role.spec.group_queries.contains_key(name));
+        let members = roles().filter(|role| role.spec.replication.group_queries.contains_key(name));
         add(&key, name, members.collect(), GroupOrigin::Table)?;
     }
     Ok(groups)

@@ -136,7 +136,7 @@ impl Topology {
         if self.source.keys.version.is_some() {
             return None;
         }
-        let has_quotes = self.specs().any(|spec| spec.quoted_member.is_some());
+        let has_quotes = self.specs().any(|spec| spec.replication.quoted_member.is_some());
         let changes = [
             has_quotes.then_some("`member` loses its quotes"),
             self.shadows_programs().then_some("`path` is searched after PATH"),
@@ -181,8 +181,8 @@ mod tests {
             let system = read(name);
             let spec = &system.roles[0].spec;
             let old_rules = [
-                spec.prepares_once,
-                spec.quoted_member.is_none(),
+                spec.preparation.runs_once,
+                spec.replication.quoted_member.is_none(),
                 system.test_path().is_none(),
                 spec.source.keys.env.contains_key("A"),
                 !system.mixes_counters(),
@@ -191,6 +191,6 @@ mod tests {
             assert_eq!(system.older_meaning().is_some(), name == "none");
         }
         let older = read("none").older_meaning().and_then(|it| it.resolve());
-        assert!(older.is_some_and(|it| it.roles[0].spec.quoted_member.is_none()));
+        assert!(older.is_some_and(|it| it.roles[0].spec.replication.quoted_member.is_none()));
     }
 }

@@ -10,8 +10,8 @@ impl Topology {
         let keys = &self.source.keys;
         let is_key_value = keys.operations.is_none()
             && keys.workload.as_deref().is_none_or(|name| KEY_VALUE_WORKLOADS.contains(&name));
-        let has_transactions = self.workload.is_some_and(Workload::has_transactions);
-        let reason = match self.client {
+        let has_transactions = self.load.workload.is_some_and(Workload::has_transactions);
+        let reason = match self.clients.kind {
             _ if !keys.mixed => return Ok(()),
             _ if !is_key_value && !has_transactions => {
                 "only put-get, put-get-delete and transactions can be mixed"
@@ -28,9 +28,9 @@ impl Topology {
 
     /// Whether counters join put and get. The other promises can check only registers, or check nothing.
     pub fn mixes_counters(&self) -> bool {
-        let is_checked = match self.promise {
+        let is_checked = match self.claims.promise {
             Promise::Linearizable | Promise::KeepsWrites | Promise::DurableAfterFlush => true,
-            Promise::Recovers => self.judge.is_some(),
+            Promise::Recovers => self.claims.judge.is_some(),
             _ => false,
         };
         self.source.keys.mixed && is_checked

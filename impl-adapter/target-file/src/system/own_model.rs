@@ -75,11 +75,14 @@ impl SystemKeys {
 impl Topology {
     /// The same system for a specification in Rust, whose operations replace those of the file.
     pub fn with_operations_of_spec(&self) -> Result<Topology, Error> {
-        if !matches!(self.promise, Promise::Linearizable | Promise::Eventual | Promise::Recovers) {
+        if !matches!(
+            self.claims.promise,
+            Promise::Linearizable | Promise::Eventual | Promise::Recovers
+        ) {
             let text = "with a `Spec` of your own, expected `linearizable` or `recovers`";
             return Err(invalid("promise", text).into());
         }
-        if self.judge.is_some() {
+        if self.claims.judge.is_some() {
             return Err(
                 invalid("judge", "it cannot read the answers of a `Spec` of your own").into()
             );
@@ -95,13 +98,13 @@ impl Topology {
 
     /// Whether clients send other operations than `put` and `get`.
     pub const fn has_other_operations(&self) -> bool {
-        self.workload.is_some() || self.operations.is_some() || self.has_streams
+        self.load.workload.is_some() || self.load.operations.is_some() || self.load.has_streams
     }
 
     /// The set-up cannot try an own write, since the model would not know of it. So the first write of a run without
     /// steps belongs to the set-up.
     pub(super) fn blame_set_up<N: schism::Node>(&self, trace: &mut Trace<N>) {
-        if self.operations.is_some()
+        if self.load.operations.is_some()
             && trace.steps.is_empty()
             && matches!(trace.end, End::Unsettled { .. })
             && let Some((index, error)) = trace.remarks.errors.last()
@@ -116,7 +119,7 @@ impl Topology {
 
     /// The files that the judge's command names.
     pub fn judge_files(&self) -> Vec<PathBuf> {
-        let paths = self.judge.iter().flat_map(|judge| judge.command.paths());
+        let paths = self.claims.judge.iter().flat_map(|judge| judge.command.paths());
         paths.filter(|path| path.is_file()).collect()
     }
 }

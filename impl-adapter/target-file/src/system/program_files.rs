@@ -24,7 +24,7 @@ impl NodeSpec {
 
     /// The files of those commands that are wanted, and the templates.
     pub(super) fn own_program_files(&self, is_wanted: &dyn Fn(&Template) -> bool) -> Vec<PathBuf> {
-        let path = self.program_path();
+        let path = self.path.variable();
         let client = self.client.command().filter(|it| is_wanted(it));
         let main = [Some(&self.start), self.sidecar.as_ref(), client];
         let main = || main.into_iter().flatten().filter(|it| !it.is_in_image && is_wanted(it));
@@ -35,7 +35,7 @@ impl NodeSpec {
         // Only a client runs in the current folder.
         let of_client = client.into_iter().flat_map(Template::paths);
         // Of the other commands, the tools of the system would only lengthen the list.
-        let own_folders = self.first_path.as_deref();
+        let own_folders = self.path.first.as_deref();
         let others = self.host_commands().filter(|it| is_wanted(it)).flat_map(|command| {
             let names = command.paths().into_iter().map(|it| it.display().to_string());
             let names = names.filter(|name| name.starts_with('/') || !name.contains('/'));
@@ -77,20 +77,20 @@ impl Topology {
     pub fn mentioned_programs(&self) -> Vec<PathBuf> {
         let mut files = Vec::new();
         for part in self.specs() {
-            let path = part.program_path();
+            let path = part.path.variable();
             let names = part.host_commands().flat_map(Template::names);
             let names = names.filter(|name| !name.contains('/'));
             files.extend(names.filter_map(|name| find_program(name, &path)));
         }
         let interpreters = self.tests().into_iter().flat_map(|tests| &tests.interpreters);
-        files.extend(interpreters.filter_map(|name| find_program(name, &self.program_path())));
+        files.extend(interpreters.filter_map(|name| find_program(name, &self.path.variable())));
         files
     }
 
     /// The first program of the target file that is not installed.
     pub fn missing_program(&self) -> Option<&str> {
         self.specs().find_map(|part| {
-            let path = part.program_path();
+            let path = part.path.variable();
             part.host_commands()
                 .map(Template::program)
                 .find(|program| !is_installed(program, &path))

@@ -23,11 +23,12 @@ impl Topology {
         let remarks = &mut trace.remarks;
         remarks.programs = Some(ProgramRemarks {
             settings: self.describe(),
-            has_real_terms: self.specs().any(|spec| spec.queries.term.is_some()) || has_terms,
+            has_real_terms: self.specs().any(|spec| spec.replication.queries.term.is_some())
+                || has_terms,
             detectors: self.detectors(),
             offers_sync_setup: !self.syncs_setup,
             withdraws_availability: self.source.keys.available.is_some()
-                && self.availability.is_none(),
+                && self.claims.availability.is_none(),
             services: self.services(),
             ..given
         });
@@ -56,11 +57,16 @@ impl Topology {
     fn detectors(&self) -> Vec<Detector> {
         let [mut patterns, mut health, mut digests, mut members] = [const { Vec::new() }; 4];
         for Role { spec, host, .. } in &self.roles {
-            patterns.extend(spec.fatal_log.patterns().map(|it| format!("'{it}'")));
-            health.extend(spec.health.is_some().then(|| format!("at {host}")));
-            let tables =
-                spec.group_queries.iter().map(|(name, it)| (format!("of group {name}"), it));
-            for (place, queries) in tables.chain([(format!("at {host}"), &spec.queries)]) {
+            patterns.extend(spec.monitoring.fatal_log.patterns().map(|it| format!("'{it}'")));
+            health.extend(spec.monitoring.health.is_some().then(|| format!("at {host}")));
+            let tables = spec
+                .replication
+                .group_queries
+                .iter()
+                .map(|(name, it)| (format!("of group {name}"), it));
+            for (place, queries) in
+                tables.chain([(format!("at {host}"), &spec.replication.queries)])
+            {
                 digests.extend(queries.digest.is_some().then(|| place.clone()));
                 members.extend(queries.list_members.is_some().then_some(place));
             }
@@ -70,7 +76,7 @@ impl Topology {
             let uses = places.iter().map(|place| format!("{key} {place}").trim_end().to_owned());
             Detector { key, clause, uses: uses.collect() }
         };
-        let writers = Vec::from_iter((self.writers > 0).then(String::new));
+        let writers = Vec::from_iter((self.load.writers > 0).then(String::new));
         vec![
             detector("`fatal-log`", FATAL_LINE, patterns),
             detector("`health`", NOT_HEALTHY, health),
@@ -89,7 +95,7 @@ impl Topology {
     /// Prints for what a set-up waits, once in a check.
     pub fn report_slow_set_up(&self, describe: impl FnOnce() -> String) {
         self.slow_set_up.call_once(|| {
-            let limit = self.start_timeout;
+            let limit = self.times.start_timeout;
             let text = format!("waiting up to {limit:?} (`start-timeout`): {}", describe());
             let text = self.without_secrets(text).replace('\n', "\n            ");
             // Ignore errors: stderr may be closed.
@@ -103,7 +109,8 @@ impl Topology {
             let mut lines = role.spec.source.keys.describe_nodes(name);
             if let Some(upgraded) = &role.upgraded {
                 let keys = &upgraded.source.keys;
-                let path = keys.path.as_ref().filter(|_| upgraded.path != role.spec.path);
+                let path =
+                    keys.path.as_ref().filter(|_| upgraded.path.folders != role.spec.path.folders);
                 let path = path.map(|path| format!("; path {path}")).unwrap_or_default();
                 lines.push(("upgraded", format!("{name}{}{path}", keys.start)));
             }

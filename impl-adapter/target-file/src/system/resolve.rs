@@ -4,7 +4,10 @@ use super::errors::KeyErrors;
 use super::errors::table_of;
 use super::keys::SystemKeys;
 use super::search_order::path_variable;
-use super::topology::{GroupQueries, NodeSpec, Role, Topology};
+use super::topology::{
+    Claims, ClientSettings, GroupQueries, Load, Monitoring, NodeSpec, Preparation, Replication,
+    Role, Times, Topology,
+};
 use super::warnings::warning_levels;
 use super::{
     CLIENT_TIMEOUT, FactPatterns, KEY_VALUE_WORKLOADS, LONGEST_PAUSE, NodeSource, PUT_GET_DELETE,
@@ -34,37 +37,42 @@ impl NodeSpec {
             stop_signal: errors.or_default(signal.map(super::containers::parse_signal).transpose()),
             stop_timeout: errors.or_default(optional_duration("stop-timeout", &file.stop_timeout)),
             source: source.clone(),
-            failover: errors.or_default(file.failover()),
+            replication: Replication {
+                failover: errors.or_default(file.failover()),
+                quoted_member: file.quoted_member().filter(|_| keeps_quotes),
+                member: errors.or_default(template("member", &file.member)),
+                queries: GroupQueries {
+                    leads: leads.filter(|_| !file.leads_by_facts()),
+                    term: errors.or_default(file.query("term", &file.term)),
+                    list_members: errors.or_default(file.query("list-members", &file.list_members)),
+                    digest: errors.or_default(template("digest", &file.digest)),
+                },
+                group_queries: errors.or_default(file.group_queries(role, &system.groups)),
+            },
             client: errors.or_default(file.client()).0,
             judge: judge.map(|judge| judge.command),
             port: file.port,
-            files: errors.or_default(file.node_files()),
-            first_path: file.first_path(),
+            preparation: Preparation {
+                files: errors.or_default(file.node_files()),
+                setup: errors.or_default(template("setup", &file.setup)),
+                command: errors.or_default(file.prepare()),
+                runs_once: file.prepare_once && !file.scope.has_image,
+            },
+            path: file.search_path(),
             restart: errors.or_default(file.restart_policy(&system.settle)),
-            fatal_log: errors.or_default(super::fatal_log::FatalLog::new(&file.fatal_log)),
-            quoted_member: file.quoted_member().filter(|_| keeps_quotes),
+            monitoring: Monitoring {
+                fatal_log: errors.or_default(super::fatal_log::FatalLog::new(&file.fatal_log)),
+                ready: errors.or_default(file.command_or_probe("ready", &file.ready)),
+                health: errors.or_default(file.health()),
+                health_timing: errors.or_default(file.health_timing()),
+                metrics: errors.or_default(file.metrics()),
+            },
             start: errors.or_default(file.start()),
-            setup: errors.or_default(template("setup", &file.setup)),
             sidecar: errors.or_default(template("sidecar", &file.sidecar)),
             backup: errors.or_default(file.backup_commands()),
-            ready: errors.or_default(file.command_or_probe("ready", &file.ready)),
-            health: errors.or_default(file.health()),
-            health_timing: errors.or_default(file.health_timing()),
-            metrics: errors.or_default(file.metrics()),
-            prepare: errors.or_default(file.prepare()),
-            prepares_once: file.prepare_once && !file.scope.has_image,
-            member: errors.or_default(template("member", &file.member)),
-            queries: GroupQueries {
-                leads: leads.filter(|_| !file.leads_by_facts()),
-                term: errors.or_default(file.query("term", &file.term)),
-                list_members: errors.or_default(file.query("list-members", &file.list_members)),
-                digest: errors.or_default(template("digest", &file.digest)),
-            },
-            group_queries: errors.or_default(file.group_queries(role, &system.groups)),
             facts: FactPatterns::new(&file.facts),
             has_role_facts: file.has_role_facts(),
             actions: errors.or_default(file.actions(system.membership.is_some())),
-            path: file.search_path(),
             named_ports: file.scope.ports.clone(),
         }
     }
@@ -91,10 +99,37 @@ impl NodeSpec {
                 "`leader` needs `promote`, or `leads`, a command that succeeds at the leader";
             errors.add(invalid("requests", text));
         }
-        if self.queries.term.is_some() && !self.elects_leaders() {
+        if self.replication.queries.term.is_some() && !self.elects_leaders() {
             errors.add(invalid("term", "it needs `leads`, a command that succeeds at the leader"));
         }
         errors
+    }
+}
+
+impl SystemKeys {
+    fn times(&self, errors: &mut KeyErrors) -> Times {
+        Times {
+            sets_client_timeout: self.client_timeout.is_some(),
+            client_timeout: errors.or_default(time_limit(
+                "client-timeout",
+                &self.client_timeout,
+                CLIENT_TIMEOUT,
+            )),
+            longest_pause: errors.or_default(duration(
+                "longest-pause",
+                &self.longest_pause,
+                LONGEST_PAUSE,
+            )),
+            longest_timeout: errors
+                .or_default(optional_duration("longest-timeout", &self.longest_timeout)),
+            sets_settle: self.settle.is_some(),
+            settle: errors.or_default(time_limit("settle", &self.settle, SETTLE)),
+            start_timeout: errors.or_default(time_limit(
+                "start-timeout",
+                &self.start_timeout,
+                START_TIMEOUT,
+            )),
+        }
     }
 }
 
@@ -147,51 +182,38 @@ impl Topology {
             nodes: roles.iter().map(|role| role.nodes().len() as u32).sum(),
             groups: Vec::new(),
             roles,
-            promise: promise.unwrap_or(Promise::Recovers),
+            claims: Claims {
+                promise: promise.unwrap_or(Promise::Recovers),
+                judge: file.judge_command(of_clients).unwrap_or_default(),
+                survives: errors.check(file.claim(time)).unwrap_or(Nemesis::NONE),
+                availability: errors.or_default(file.availability()),
+                warning_levels: errors.or_default(warning_levels(&file.warnings, promise)),
+                membership: errors.or_default(file.membership()),
+                skipped_clauses: errors.or_default(file.skipped_clauses()),
+            },
             path: of_clients.search_path(),
-            first_path: of_clients.first_path(),
             network_obstacle: None,
             slow_set_up: Arc::new(Once::new()),
             test_variables: Vec::new(),
             time,
-            value_size_max: of_client.or_default(file.value_size_max(&client, workload.is_none())),
-            has_streams: file.has_streams(),
-            has_deletes: file.workload.as_deref() == Some(PUT_GET_DELETE),
-            operations: of_client.or_default(file.operation_patterns(&client)),
-            judge: file.judge_command(of_clients).unwrap_or_default(),
-            survives: errors.check(file.claim(time)).unwrap_or(Nemesis::NONE),
-            availability: errors.or_default(file.availability()),
-            warning_levels: errors.or_default(warning_levels(&file.warnings, promise)),
-            writers: file.writers,
-            membership: errors.or_default(file.membership()),
-            skipped_clauses: errors.or_default(file.skipped_clauses()),
-            has_sticky_clients: of_clients.requests == "sticky",
-            requests_go_to_leader: of_clients.requests == "leader",
+            load: Load {
+                value_size_max: of_client
+                    .or_default(file.value_size_max(&client, workload.is_none())),
+                has_streams: file.has_streams(),
+                has_deletes: file.workload.as_deref() == Some(PUT_GET_DELETE),
+                operations: of_client.or_default(file.operation_patterns(&client)),
+                writers: file.writers,
+                workload,
+            },
+            clients: ClientSettings {
+                are_sticky: of_clients.requests == "sticky",
+                requests_go_to_leader: of_clients.requests == "leader",
+                kind: client,
+                login,
+                own_errors: errors.or_default(of_clients.own_errors()),
+            },
             user: file.user.clone(),
-            client,
-            login,
-            own_errors: errors.or_default(of_clients.own_errors()),
-            workload,
-            sets_client_timeout: file.client_timeout.is_some(),
-            client_timeout: errors.or_default(time_limit(
-                "client-timeout",
-                &file.client_timeout,
-                CLIENT_TIMEOUT,
-            )),
-            longest_pause: errors.or_default(duration(
-                "longest-pause",
-                &file.longest_pause,
-                LONGEST_PAUSE,
-            )),
-            longest_timeout: errors
-                .or_default(optional_duration("longest-timeout", &file.longest_timeout)),
-            sets_settle: file.settle.is_some(),
-            settle: errors.or_default(time_limit("settle", &file.settle, SETTLE)),
-            start_timeout: errors.or_default(time_limit(
-                "start-timeout",
-                &file.start_timeout,
-                START_TIMEOUT,
-            )),
+            times: file.times(errors),
             syncs_setup: file.sync_setup,
             install: file.install.clone(),
             network: file.network,
@@ -225,7 +247,7 @@ impl Topology {
         errors.check(self.source.keys.date());
         errors.check(self.verify_action_roles());
         errors.check(self.verify_flush());
-        self.survives = self.survives.clone().with_actions(self.action_set());
+        self.claims.survives = self.claims.survives.clone().with_actions(self.action_set());
     }
 
     fn verify_flush(&self) -> Result<(), KeyErrors> {
@@ -234,7 +256,7 @@ impl Topology {
             .all
             .iter()
             .any(|it| it.name == schism_recording::flushes::FLUSH_ACTION);
-        if self.promise == Promise::DurableAfterFlush && !has_flush {
+        if self.claims.promise == Promise::DurableAfterFlush && !has_flush {
             let text =
                 "`durable-after-flush` needs a table [actions.flush] with the command that flushes";
             return Err(invalid("promise", text));

@@ -36,8 +36,8 @@ impl NodeSpec {
     pub fn may_complete(&self) -> bool {
         self.source.keys.scope.has_image
             && !self.has_port()
-            && self.health.is_none()
-            && self.ready.is_none()
+            && self.monitoring.health.is_none()
+            && self.monitoring.ready.is_none()
             && self.restart.is_none_or(|policy| !policy.is_unconditional)
     }
 }

@@ -101,7 +101,8 @@ impl Topology {
 
     /// Whether any role has a health check or an image.
     pub fn has_services(&self) -> bool {
-        self.specs().any(|part| part.health.is_some() || part.source.keys.scope.has_image)
+        self.specs()
+            .any(|part| part.monitoring.health.is_some() || part.source.keys.scope.has_image)
     }
 
     /// The names of the test commands.
@@ -127,7 +128,7 @@ impl Topology {
                 "`roles` need virtual time, where nodes have host names"
             }
             () if role.spec.source.keys.scope.has_image => "an `image` needs virtual time",
-            () if role.spec.health.is_some() => {
+            () if role.spec.monitoring.health.is_some() => {
                 "`health` needs virtual time; `ready` works in both"
             }
             () if self.tests().is_some() => {
@@ -234,7 +235,7 @@ impl Topology {
             return Err(Error::new("upgrades need the table [upgraded] in the target file"));
         }
         // Otherwise both versions would be the program in `PATH`.
-        let mut paths = roles.flat_map(Role::versions).filter_map(|it| it.path.as_deref());
+        let mut paths = roles.flat_map(Role::versions).filter_map(|it| it.path.folders.as_deref());
         let is_missing = |path: &&str| !path.split(':').any(|folder| Path::new(folder).is_dir());
         match paths.rfind(is_missing) {
             Some(path) => Err(invalid("path", format!("there is no folder {path}")).into()),

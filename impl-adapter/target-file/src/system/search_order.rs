@@ -1,6 +1,6 @@
 //! The key `path`: the folders in which commands find their programs, and which of them come before `PATH`.
 
-use super::{NodeSpec, RoleKeys, Topology};
+use super::{RoleKeys, Topology};
 use crate::search_path::{expand_versions, find_executable, find_program};
 use crate::template::Template;
 use schism::internal::env_var;
@@ -53,7 +53,11 @@ pub(super) fn path_variable(first: &str) -> Template {
 }
 
 impl RoleKeys {
-    pub(super) fn search_path(&self) -> Option<String> {
+    pub(super) fn search_path(&self) -> SearchPath {
+        SearchPath { folders: self.path_folders(), first: self.first_path() }
+    }
+
+    fn path_folders(&self) -> Option<String> {
         Some(expand_folders(self.path.as_ref()?, &self.scope_of("path").here))
     }
 
@@ -64,7 +68,7 @@ impl RoleKeys {
             FirstFolders::Own => !folder.is_empty() && !is_package_folder(folder),
             FirstFolders::None => false,
         };
-        let path = self.search_path().filter(|_| !self.scope.has_image)?;
+        let path = self.path_folders().filter(|_| !self.scope.has_image)?;
         let first: Vec<&str> = path.split(':').filter(is_first).collect();
         (!first.is_empty()).then(|| first.join(":"))
     }
@@ -72,7 +76,7 @@ impl RoleKeys {
     /// Whether each name in the folders of the two `path`s leads both versions to the same file.
     pub(super) fn finds_the_programs_of(&self, other: &RoleKeys) -> bool {
         !self.scope.has_image
-            && find_equal_programs(&[self, other].map(RoleKeys::search_path), |_| true)
+            && find_equal_programs(&[self, other].map(RoleKeys::path_folders), |_| true)
     }
 }
 
@@ -94,19 +98,23 @@ fn join_path(first: Option<&String>, last: Option<&String>) -> String {
     parts.into_iter().flatten().collect::<Vec<String>>().join(":")
 }
 
-impl NodeSpec {
+/// The key `path` of a role.
+#[derive(Clone, Debug)]
+pub struct SearchPath {
+    /// Folders that are searched for programs besides those of `PATH`.
+    pub folders: Option<String>,
+    /// Those of them that are searched before `PATH`.
+    pub first: Option<String>,
+}
+
+impl SearchPath {
     /// The value of `PATH` for the programs.
-    pub fn program_path(&self) -> String {
-        join_path(self.first_path.as_ref(), self.path.as_ref())
+    pub fn variable(&self) -> String {
+        join_path(self.first.as_ref(), self.folders.as_ref())
     }
 }
 
 impl Topology {
-    /// The value of `PATH` for clients and the judge.
-    pub fn program_path(&self) -> String {
-        join_path(self.first_path.as_ref(), self.path.as_ref())
-    }
-
     /// The words of all commands and `#!` lines that could name a program in `PATH`, and in no folder before it.
     pub fn possible_programs(&self) -> Vec<&str> {
         let has = |path: Option<&String>, name: &str| {
@@ -115,7 +123,7 @@ impl Topology {
         let mut names = Vec::new();
         for part in self.specs() {
             let own = part.host_commands().flat_map(Template::names);
-            names.extend(own.filter(|name| !has(part.first_path.as_ref(), name)));
+            names.extend(own.filter(|name| !has(part.path.first.as_ref(), name)));
         }
         let test_path = self.test_path();
         let interpreters = self.tests().into_iter().flat_map(|tests| &tests.interpreters);
@@ -130,7 +138,7 @@ impl Topology {
         let path = join_path(None, None);
         let is_in_path = |name: &String| find_executable(name, &path).is_some();
         self.source.client_keys().first_folders == FirstFolders::Own
-            && !find_equal_programs(&[self.first_path.clone(), None], is_in_path)
+            && !find_equal_programs(&[self.path.first.clone(), None], is_in_path)
     }
 
     /// The folders that test commands search first.

@@ -30,7 +30,7 @@ pub fn show(
             return Err(document.locate(&invalid("available", problem)));
         }
         // A check verifies this only later, since a flag or a schedule can replace the fault model.
-        let claim = &topology.survives;
+        let claim = &topology.claims.survives;
         let possible =
             topology.verify_claimed_actions(claim).and(topology.verify_parts_of_claim(claim));
         possible.map_err(|error| document.locate(&invalid("survives", error)))?;

@@ -85,7 +85,7 @@ fn a_promise_must_fit_the_workload() {
         let file = format!("extends = 'small'\nworkload = 'list-append'\npromise = {promise}");
         let system = Topology::parse_in(Path::new("."), &file, &[("small", SMALL)], &NoTools)
             .expect("it is valid");
-        assert_eq!(system.promise, Promise::Isolated { isolation, keeps_writes: true });
+        assert_eq!(system.claims.promise, Promise::Isolated { isolation, keeps_writes: true });
     }
     assert!(Promise::parse("serializable-causal", Some(Workload::ListAppend)).is_err());
     let level = Promise::Isolated { isolation: Level::ReadCommitted.into(), keeps_writes: false };
@@ -130,7 +130,7 @@ fn a_file_can_extend_another_one() {
     let parse =
         |text: &str| Topology::parse_in(Path::new("."), text, &[("small", SMALL)], &NoTools);
     let system = parse("extends = 'small'\npromise = 'keeps-writes'").expect("it is valid");
-    assert_eq!((system.nodes, system.promise), (3, Promise::KeepsWrites));
+    assert_eq!((system.nodes, system.claims.promise), (3, Promise::KeepsWrites));
     let error = |text: &str| parse(text).expect_err("it is invalid").to_string();
     assert_eq!(
         error("extends = 'smal'"),
@@ -152,7 +152,11 @@ fn a_file_can_extend_a_file_of_the_user_in_another_folder() {
     let parse = || Topology::parse_in(root.path(), text, &[("small", SMALL)], &NoTools);
     let system = parse().expect("it is valid");
     let spec = system.only_spec();
-    let commands = [Some(&spec.start), spec.ready.as_ref(), spec.queries.digest.as_ref()];
+    let commands = [
+        Some(&spec.start),
+        spec.monitoring.ready.as_ref(),
+        spec.replication.queries.digest.as_ref(),
+    ];
     assert_eq!(
         commands.map(|command| PathBuf::from(command.expect("it is set").program())),
         [base.join("db"), base.join("ready"), root.path().join("digest")]

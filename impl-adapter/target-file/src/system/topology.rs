@@ -7,12 +7,13 @@ mod role;
 pub(super) use group::GroupQueries;
 pub use group::{Group, GroupOrigin};
 pub(super) use role::{BackupCommands, Failover};
+pub(super) use role::{Monitoring, Preparation, Replication};
 pub use role::{NodeSpec, Role};
 
 use crate::faults::NetworkKind;
 use crate::own_operations::Patterns;
 use crate::system::{
-    ClientKind, JudgeCommand, Login, MembershipClaim, Promise, Source, TestFolder,
+    ClientKind, JudgeCommand, Login, MembershipClaim, Promise, SearchPath, Source, TestFolder,
 };
 use crate::template::Template;
 use schism::spec::workload::Workload;
@@ -44,18 +45,34 @@ pub struct Topology {
     /// The user that runs the programs if this process belongs to root.
     pub user: Option<String>,
     /// The `path` of the clients, the tests and the judge.
-    pub path: Option<String>,
-    /// The part of `path` that is searched before `PATH`.
-    pub first_path: Option<String>,
+    pub path: SearchPath,
     /// The variables of test commands, each as one word.
     pub test_variables: Vec<Template>,
+    pub clients: ClientSettings,
+    pub load: Load,
+    pub claims: Claims,
+    pub times: Times,
+    /// Whether the files of a new cluster count as synced when the steps begin.
+    pub syncs_setup: bool,
+    /// Is completed when a slow set-up has been reported.
+    pub slow_set_up: Arc<Once>,
+    pub source: Source,
+}
 
+/// How clients reach the nodes.
+#[derive(Clone, Debug)]
+pub struct ClientSettings {
     /// All roles that serve clients have the same one.
-    pub client: ClientKind,
+    pub kind: ClientKind,
     pub login: Login,
     pub own_errors: super::own_errors::OwnErrors,
     pub requests_go_to_leader: bool,
-    pub has_sticky_clients: bool,
+    pub are_sticky: bool,
+}
+
+/// The operations that clients send.
+#[derive(Clone, Debug)]
+pub struct Load {
     /// The operations of clients; `None` for put and get.
     pub workload: Option<Workload>,
     /// Whether clients also delete, beside put and get.
@@ -68,7 +85,11 @@ pub struct Topology {
     pub writers: u32,
     /// The largest size of a padded value; `None` if a trial is to find it.
     pub value_size_max: Option<u32>,
+}
 
+/// The properties that a system promises, and the faults under which it keeps them.
+#[derive(Clone, Debug)]
+pub struct Claims {
     pub promise: Promise,
     pub judge: Option<JudgeCommand>,
     pub membership: Option<MembershipClaim>,
@@ -77,7 +98,11 @@ pub struct Topology {
     pub availability: Option<Availability>,
     pub warning_levels:
         Vec<(schism_core::warning::WarningKind, schism_core::warning::WarningLevel)>,
+}
 
+/// The time limits of a system.
+#[derive(Clone, Debug)]
+pub struct Times {
     pub client_timeout: Duration,
     /// Whether the file states the client timeout, so that it also counts for replays.
     pub sets_client_timeout: bool,
@@ -90,11 +115,6 @@ pub struct Topology {
     pub sets_settle: bool,
     /// How long a new cluster may take until it serves clients.
     pub start_timeout: Duration,
-    /// Whether the files of a new cluster count as synced when the steps begin.
-    pub syncs_setup: bool,
-    /// Is completed when a slow set-up has been reported.
-    pub slow_set_up: Arc<Once>,
-    pub source: Source,
 }
 
 impl Topology {
@@ -135,7 +155,7 @@ impl Topology {
     }
 
     pub fn has_client(&self) -> bool {
-        self.client != ClientKind::Missing
+        self.clients.kind != ClientKind::Missing
     }
 
     /// Whether a node starts the same program as a role that serves clients.
@@ -158,7 +178,8 @@ impl Topology {
     /// Whether nodes report their roles in other groups than that of their role.
     pub fn has_further_leaders(&self) -> bool {
         self.specs().any(|spec| {
-            spec.facts.elect_in_groups() || spec.group_queries.values().any(|it| it.leads.is_some())
+            spec.facts.elect_in_groups()
+                || spec.replication.group_queries.values().any(|it| it.leads.is_some())
         })
     }
 
@@ -173,7 +194,7 @@ impl Topology {
 
     /// Whether an operator replaces the leader of any group.
     pub fn has_failover(&self) -> bool {
-        self.roles.iter().any(|role| role.spec.failover.is_some())
+        self.roles.iter().any(|role| role.spec.replication.failover.is_some())
     }
 
     pub fn has_backups(&self) -> bool {
@@ -182,7 +203,9 @@ impl Topology {
 
     /// Whether more than one node may serve clients. Otherwise the final reads need the only answer anyway.
     pub const fn has_several_servers(&self, nodes: u32) -> bool {
-        nodes > 1 && !self.requests_go_to_leader && !matches!(self.client, ClientKind::Missing)
+        nodes > 1
+            && !self.clients.requests_go_to_leader
+            && !matches!(self.clients.kind, ClientKind::Missing)
     }
 
     pub const fn tests(&self) -> Option<&TestFolder> {
@@ -191,7 +214,7 @@ impl Topology {
 
     /// How long a command of the operator may take.
     pub fn command_limit(&self) -> Duration {
-        self.start_timeout.max(COMMAND_MAX)
+        self.times.start_timeout.max(COMMAND_MAX)
     }
 
     /// Whether the programs have the rights of root.

@@ -109,19 +109,19 @@ impl Topology {
         let mut settings = self.source.keys.settings.clone();
         // A file may inherit settings, and replace the command that has them.
         settings.retain(|name, _| commands().any(|command| mentions(Some(command), name)));
-        let open_requests_max = match self.client {
+        let open_requests_max = match self.clients.kind {
             // Each needs a process.
             ClientKind::Command(_) => 4,
             ClientKind::Postgres(_) => 16,
             _ => 128,
         };
         ProgramTraits {
-            value_size_max: self.value_size_max,
+            value_size_max: self.load.value_size_max,
             open_requests_max,
             settings: settings.into_iter().collect(),
-            has_metrics: self.specs().any(|part| part.metrics.is_some()),
+            has_metrics: self.specs().any(|part| part.monitoring.metrics.is_some()),
             refuses_large_values: self.source.keys.largest_value.is_some()
-                && self.value_size_max == Some(0),
+                && self.load.value_size_max == Some(0),
             syncs_setup: self.syncs_setup,
             parts: self.system_parts(),
         }
@@ -141,7 +141,7 @@ impl Topology {
 
     /// Says why the clients cannot pad their values to this size.
     pub fn verify_padding(&self, bytes: u32) -> Result<(), String> {
-        match self.value_size_max {
+        match self.load.value_size_max {
             Some(most) if bytes > most => {
                 Err(format!("these clients send values of at most {most} bytes"))
             }

@@ -73,7 +73,7 @@ impl ClientProgram {
 
 pub(super) fn new_command(words: &[String], shared: &Shared) -> Command {
     let mut command = Command::new(words.first().map_or("", String::as_str));
-    command.args(words.iter().skip(1)).env("PATH", shared.system.program_path());
+    command.args(words.iter().skip(1)).env("PATH", shared.system.path.variable());
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }
@@ -155,7 +155,7 @@ impl Connection {
     async fn ask(&mut self, mut request: Value, node: NodeId) -> Result<String> {
         let address = self.shared.endpoints[node.index()].address;
         // A command that names no node serves all of them.
-        if !self.shared.system.client.command().is_some_and(Template::names_node) {
+        if !self.shared.system.clients.kind.command().is_some_and(Template::names_node) {
             request["node"] = json!(node.0);
             request["host"] = json!(address.ip().to_string());
             request["port"] = json!(address.port());

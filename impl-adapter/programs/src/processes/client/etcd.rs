@@ -58,7 +58,7 @@ impl Connection {
     }
 
     pub(super) async fn execute(&self, op: &Op, shared: &Shared) -> Result<Ret> {
-        let counts_versions = shared.system.workload.is_none();
+        let counts_versions = shared.system.load.workload.is_none();
         match (op, self.options.lease) {
             (Op::Add(key, 1), _) if counts_versions => {
                 self.call("/v3/kv/put", &put(*key, "1", "0")).await.map(|_| Ret::Done)

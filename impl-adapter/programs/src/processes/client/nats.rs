@@ -43,7 +43,7 @@ impl Connection {
         let info = greeting.strip_prefix("INFO ").and_then(|info| serde_json::from_str(info).ok());
         let info: Value = info.ok_or_else(|| unexpected(&greeting))?;
         let mut connect = json!({ "verbose": false, "headers": true, "no_responders": true });
-        let login = &shared.system.login;
+        let login = &shared.system.clients.login;
         connect["user"] = json!(login.user);
         connect[if login.user.is_some() { "pass" } else { "auth_token" }] = json!(login.password);
         let inbox = format!("_INBOX.{:x}", random_secret());
@@ -78,7 +78,7 @@ impl Connection {
             "num_replicas": servers.min(REPLICAS_MAX),
             "storage": "file",
             "allow_direct": self.options.is_direct,
-            "max_msgs_per_subject": if shared.system.has_streams { -1 } else { 1 },
+            "max_msgs_per_subject": if shared.system.load.has_streams { -1 } else { 1 },
         });
         if self.options.is_work_queue {
             config["retention"] = json!("workqueue");

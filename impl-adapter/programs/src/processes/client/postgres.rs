@@ -40,7 +40,7 @@ impl Connection {
         options: PostgresOptions,
         shared: &Shared,
     ) -> Result<Connection> {
-        let (mut config, login) = (Config::new(), &shared.system.login);
+        let (mut config, login) = (Config::new(), &shared.system.clients.login);
         config.user(login.user.as_deref().unwrap_or("postgres"));
         config.dbname(login.database.as_deref().unwrap_or("postgres"));
         if let Some(password) = &login.password {

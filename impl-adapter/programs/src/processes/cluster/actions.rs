@@ -146,7 +146,7 @@ where
         let versions = [self.spec_of(node), &self.role_of(node).spec];
         let action = versions.into_iter().find_map(|spec| spec.actions.get(name));
         let action = Arc::clone(action.expect("the action was admitted"));
-        let contact = self.next_contact.take();
+        let contact = self.actions.next_contact.take();
         if name == FLUSH_ACTION {
             let at = self.state.recorder.next_moment(self.state.now());
             self.state.recorder.trace.remarks.flushes.begin(at);
@@ -154,8 +154,8 @@ where
         if action.traits.change.is_some() {
             self.nodes[node.index()].member.begin(action, contact);
         } else if let Some(template) = &action.command {
-            self.actions_begun += 1;
-            let number = self.actions_begun;
+            self.actions.begun += 1;
+            let number = self.actions.begun;
             let mut attempts = Attempts { turn: number, contact, ..Attempts::default() };
             attempts.begin(self.spawn_at_node(node, template, &attempts, (number, true)));
             let open =
@@ -171,10 +171,10 @@ where
         let traits =
             ActionTraits { name, role: None, nodes, has_undo: true, is_away: false, change: None };
         let action = OperatorAction { traits, command: None, undo: Some(setup), finish: None };
-        self.actions_begun += 1;
+        self.actions.begun += 1;
         self.nodes[node.index()].actions.push(OpenAction {
             action: Arc::new(action),
-            number: self.actions_begun,
+            number: self.actions.begun,
             is_in_force: true,
             is_to_be_undone: true,
             attempts: Attempts::default(),
@@ -183,7 +183,7 @@ where
 
     pub(super) fn follow_instruction(&mut self, instruction: Instruction) {
         match instruction {
-            Instruction::Contact(contact) => self.next_contact = Some(contact),
+            Instruction::Contact(contact) => self.actions.next_contact = Some(contact),
             Instruction::Revive(node) => self.revive(NodeId(node)),
         }
     }

@@ -39,7 +39,7 @@ where
         if !state.is_up {
             return Err(format!("{node} is down"));
         }
-        let (incarnation, number) = (state.incarnation, self.backups.len());
+        let (incarnation, number) = (state.incarnation, self.backups.taken.len());
         let path = self.hosts.backup_path(number);
         let words = self.fill_for_backup(&commands.take, node, &path);
         let shell = self.hosts.shell(node);
@@ -55,7 +55,13 @@ where
             // Ignore errors: the receiver is only gone when the cluster ends.
             let _ = sender.send(ClusterEvent::BackedUp(number, error));
         });
-        self.backups.push(Backup { node, incarnation, began, ended: None, _command: command });
+        self.backups.taken.push(Backup {
+            node,
+            incarnation,
+            began,
+            ended: None,
+            _command: command,
+        });
         Ok(Some(node))
     }
 
@@ -73,7 +79,7 @@ where
     pub(super) fn end_backup(&mut self, number: usize, error: Option<String>) {
         let at = self.state.recorder.next_moment(self.state.now());
         self.hosts.publish(Change::Moment(at));
-        let backup = &mut self.backups[number];
+        let backup = &mut self.backups.taken[number];
         backup.ended = Some((at, error.is_none()));
         let (node, state) = (backup.node, &self.state.nodes[backup.node.index()]);
         let is_undisturbed = state.incarnation == backup.incarnation && !state.is_paused;
@@ -84,13 +90,14 @@ where
         };
         self.state.record_event(Some(node), EventKind::Note(format!("the backup failed: {error}")));
         if is_undisturbed {
-            self.backup_error.get_or_insert(format!("the backup of {node} failed: {error}"));
+            self.backups.error.get_or_insert(format!("the backup of {node} failed: {error}"));
         }
     }
 
     /// Whether a node begins with the backup: it can restore one, and is in the group in which this one was taken.
     fn is_restored(&self, node: NodeId) -> bool {
-        let origin = self.begins_with.as_ref().map(|(_, origin)| self.system.group_of(*origin));
+        let origin =
+            self.backups.restored.as_ref().map(|(_, origin)| self.system.group_of(*origin));
         origin == Some(self.system.group_of(node)) && self.spec_of(node).backup.is_some()
     }
 
@@ -111,8 +118,8 @@ where
 
     /// The node that gets the next read of a restored backup.
     fn restored_server(&self, turn: usize) -> Option<NodeId> {
-        if self.system.requests_go_to_leader {
-            let group = self.nodes_of(self.system.group_of(self.begins_with.as_ref()?.1));
+        if self.system.clients.requests_go_to_leader {
+            let group = self.nodes_of(self.system.group_of(self.backups.restored.as_ref()?.1));
             return group
                 .filter(|node| self.is_leader(*node))
                 .max_by_key(|node| self.state.node(*node).role.term);
@@ -124,7 +131,8 @@ where
 
     /// Restores the data of a new node if this cluster begins with a backup.
     pub(super) async fn restore(&self, node: NodeId) -> Result<()> {
-        let (Some(commands), Some((path, _))) = (&self.spec_of(node).backup, &self.begins_with)
+        let (Some(commands), Some((path, _))) =
+            (&self.spec_of(node).backup, &self.backups.restored)
         else {
             return Ok(());
         };
@@ -144,17 +152,17 @@ where
     pub(super) async fn complete_backups(
         &mut self,
     ) -> Result<Vec<(usize, NodeId, Moment, Moment)>> {
-        while self.backups.iter().any(|backup| backup.ended.is_none()) {
+        while self.backups.taken.iter().any(|backup| backup.ended.is_none()) {
             self.wait(Instant::now() + self.state.timing.client_timeout).await?;
         }
-        if let Some(error) = self.backup_error.take() {
+        if let Some(error) = self.backups.error.take() {
             return Err(Error::other(error));
         }
         let complete = |(number, backup): (usize, &Backup)| match backup.ended {
             Some((ended, true)) => Some((number, backup.node, backup.began, ended)),
             _ => None,
         };
-        Ok(self.backups.iter().enumerate().filter_map(complete).collect())
+        Ok(self.backups.taken.iter().enumerate().filter_map(complete).collect())
     }
 
     /// Repeats each read until it is answered, and returns the answers.

@@ -57,7 +57,7 @@ where
                 self.start_if_due(&mut starts, index).await?;
             }
             self.supervise_hosted_roles()?;
-            if self.begins_unformed
+            if self.set_up.begins_unformed
                 && self.hosted.is_empty()
                 && starts.iter().all(|it| it.at.is_some())
             {
@@ -104,7 +104,7 @@ where
         } else {
             self.start_role(&start.role).await?;
         }
-        let patience = (!is_awaited).then_some(self.system.start_timeout);
+        let patience = (!is_awaited).then_some(self.system.times.start_timeout);
         start.monitors = self.health_monitors(&start.role, patience);
         start.at = Some(Instant::now());
         Ok(())
@@ -143,6 +143,6 @@ fn is_awaited_ready(starts: &[Start], index: usize) -> bool {
         && if is_healthy {
             conditions.any(|condition| own.must_form(*condition))
         } else {
-            own.role.spec.setup.is_some()
+            own.role.spec.preparation.setup.is_some()
         }
 }

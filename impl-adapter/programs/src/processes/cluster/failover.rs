@@ -41,7 +41,7 @@ where
     /// Begins to make the most advanced of the running nodes of a group its leader.
     pub(super) fn begin_failover(&mut self, group: usize) {
         let commands = |node| {
-            let failover = self.spec_of(node).failover.as_ref()?;
+            let failover = self.spec_of(node).replication.failover.as_ref()?;
             let progress = failover.progress.as_ref().map(|progress| self.fill(progress, node));
             Some((
                 node,
@@ -98,7 +98,8 @@ where
         self.advance_actions().await?;
         for group in 0..self.groups.len() {
             let has_failover = |node| {
-                self.system.group_of(node) == group && self.system.spec_of(node).failover.is_some()
+                self.system.group_of(node) == group
+                    && self.system.spec_of(node).replication.failover.is_some()
             };
             if self.state.ids().any(has_failover) && !self.is_busy() && !self.is_over() {
                 self.operate_group(group).await?;
@@ -132,7 +133,11 @@ where
     /// Whether a node still has to be told which leader it is to follow.
     pub(super) fn awaits_operator(&self, node: NodeId) -> bool {
         let following = &self.nodes[node.index()].following;
-        self.spec_of(node).failover.as_ref().is_some_and(|failover| failover.follow.is_some())
+        self.spec_of(node)
+            .replication
+            .failover
+            .as_ref()
+            .is_some_and(|failover| failover.follow.is_some())
             && self.state.node(node).is_up
             && !self.leads(node)
             && following.leader != self.chosen_leader(node)
@@ -141,8 +146,12 @@ where
     /// A node that still loads its data may refuse the command, and some clients exit with 0 even then. So
     /// the command is repeated until the node is ready.
     async fn run_follow(&mut self, node: NodeId) -> Result<()> {
-        let follow =
-            self.spec_of(node).failover.as_ref().and_then(|failover| failover.follow.as_ref());
+        let follow = self
+            .spec_of(node)
+            .replication
+            .failover
+            .as_ref()
+            .and_then(|failover| failover.follow.as_ref());
         let Some(follow) = follow else { return Ok(()) };
         let words = self.fill(follow, node);
         self.hosts.publish(Change::Blocked);

@@ -89,7 +89,7 @@ where
     }
 
     fn is_declined(&self, write: usize) -> bool {
-        self.system.operations.as_ref().is_some_and(Patterns::needs_granted_probe)
+        self.system.load.operations.as_ref().is_some_and(Patterns::needs_granted_probe)
             && matches!(self.state.recorder.outcome(write), Some(Outcome::Ok(it)) if it.to_string() == "false")
     }
 
@@ -104,7 +104,7 @@ where
     /// `recovers` also suits independent stores, so it needs evidence that the nodes replicate.
     fn has_comparable_answers(&self) -> bool {
         self.workload.is_deterministic
-            && (!matches!(self.system.promise, Promise::Recovers)
+            && (!matches!(self.system.claims.promise, Promise::Recovers)
                 || shows_replication(&self.state.recorder.trace.history))
     }
 
@@ -118,7 +118,7 @@ where
     }
 
     fn breaks_promise(&self, read: usize) -> bool {
-        matches!(self.system.promise, Promise::Linearizable)
+        matches!(self.system.claims.promise, Promise::Linearizable)
             && (self.workload.lacks_write)(&self.state.recorder.trace.history, read)
     }
 
@@ -139,7 +139,7 @@ where
 {
     /// Whether the final reads go on until a judge accepts them.
     fn asks_judge(&self) -> bool {
-        self.system.judge.is_some()
+        self.system.claims.judge.is_some()
     }
 
     /// Compares the digests and the member lists of the nodes, and reads what the writers have written.
@@ -157,7 +157,7 @@ where
 
     /// The nodes that take requests now.
     pub(super) fn servers(&self) -> Vec<NodeId> {
-        if self.system.requests_go_to_leader {
+        if self.system.clients.requests_go_to_leader {
             return self.server(0).into_iter().collect();
         }
         let servers = self.nodes_with_clients().into_iter();
@@ -172,7 +172,7 @@ where
         let began = changed;
         loop {
             let sets = self.data_digests().await;
-            let is_unchanged = sets.as_ref().is_ok_and(|sets| *sets == self.first_digests);
+            let is_unchanged = sets.as_ref().is_ok_and(|sets| *sets == self.set_up.first_digests);
             sets.iter().for_each(|sets| self.count_digests(sets));
             let digests = sets.map(select_digests);
             let is_over = changed.elapsed() >= self.state.timing.settle;
@@ -218,7 +218,8 @@ where
             account.count_detection(&format!("replicas of {name}"), set.len() > 1, &text);
         }
         for (index, set) in sets.iter().enumerate().skip(1) {
-            let has_changed = self.first_digests.get(index).is_some_and(|first| first != set);
+            let has_changed =
+                self.set_up.first_digests.get(index).is_some_and(|first| first != set);
             let nodes = schism::id::join_nodes(set.iter().map(|digest| digest.node));
             let text = format!("whether the `digest` of {nodes} changes with their data");
             let account = &mut self.state.recorder.trace.remarks.account;
@@ -231,11 +232,13 @@ where
         self.try_members().await?;
         // Otherwise the write may go to nodes without a digest.
         let mut servers = self.system.roles.iter().filter(|role| role.spec.has_client());
-        if !self.system.has_client() || servers.any(|role| role.spec.queries.digest.is_none()) {
+        if !self.system.has_client()
+            || servers.any(|role| role.spec.replication.queries.digest.is_none())
+        {
             return Ok(());
         }
         // A digest may fail as long as there is no data.
-        self.first_digests = self.data_digests().await.unwrap_or_default();
+        self.set_up.first_digests = self.data_digests().await.unwrap_or_default();
         // A new key also changes a digest that only counts.
         self.write_and_read(2 * FIRST_OWN_KEY).await
     }

@@ -33,13 +33,17 @@ where
 {
     /// Runs the check of a node once, while the operator goes on. Returns why it has failed.
     async fn check_health(&mut self, node: NodeId) -> Result<Option<String>> {
-        let Some(health) = &self.spec_of(node).health else { return Ok(None) };
+        let Some(health) = &self.spec_of(node).monitoring.health else { return Ok(None) };
         if !self.state.node(node).is_up {
             return Ok(Some("the node is down".to_owned()));
         }
         let words = self.fill(health, node);
-        let check =
-            Check::new(&words, &self.hosts.shell(node), &self.system.login.headers, CHECK_MAX);
+        let check = Check::new(
+            &words,
+            &self.hosts.shell(node),
+            &self.system.clients.login.headers,
+            CHECK_MAX,
+        );
         let mut run = std::pin::pin!(within_time_limit(&words, CHECK_MAX, check.run()));
         let began = Instant::now();
         while !self.is_over() {
@@ -70,7 +74,8 @@ where
 
     /// Whether a node has a check that no [monitor](super::health_monitor) runs.
     fn has_plain_check(&self, node: NodeId) -> bool {
-        self.spec_of(node).health.is_some() && self.health_timing(self.spec_of(node)).is_none()
+        self.spec_of(node).monitoring.health.is_some()
+            && self.health_timing(self.spec_of(node)).is_none()
     }
 
     fn fail_as_unhealthy(&mut self, name: &str, node: NodeId, waited: Duration, error: &str) {
@@ -106,7 +111,7 @@ where
             return;
         }
         for node in Vec::from_iter(self.present()) {
-            if self.spec_of(node).health.is_none() && self.spec_of(node).has_port() {
+            if self.spec_of(node).monitoring.health.is_none() && self.spec_of(node).has_port() {
                 self.healthy_nodes += u64::from(listens(self.client_address(node)).await);
             }
         }
@@ -118,7 +123,7 @@ where
         if !nodes.is_empty() {
             run_for(self, INTERVAL).await?;
         }
-        let limit = self.system.start_timeout;
+        let limit = self.system.times.start_timeout;
         for node in nodes {
             if let Some(error) = self.await_health(node, Instant::now() + limit).await? {
                 let (name, output) = (self.system.name_of(node), self.hosts.last_output(node));

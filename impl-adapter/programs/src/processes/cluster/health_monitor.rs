@@ -69,8 +69,8 @@ where
 {
     /// `None` if the role has no health check, or one without Docker's timing.
     pub(super) fn health_timing(&self, spec: &NodeSpec) -> Option<HealthTiming> {
-        spec.health.as_ref()?;
-        let own = spec.health_timing;
+        spec.monitoring.health.as_ref()?;
+        let own = spec.monitoring.health_timing;
         match spec.is_attached() {
             true => own.or(Some(HealthTiming::DEFAULT)),
             false => own,
@@ -94,7 +94,7 @@ where
                 // No start depends on the check, so hours between two checks would only cost time.
                 timing.interval = timing.interval.min(HealthTiming::DEFAULT.interval * 2);
             }
-            let words = self.fill(spec.health.as_ref()?, node);
+            let words = self.fill(spec.monitoring.health.as_ref()?, node);
             let deadline = Instant::now() + patience.unwrap_or_default();
             let (checks, is_healthy) = (None, false);
             Some(HealthMonitor { name, node, place, words, timing, deadline, checks, is_healthy })
@@ -111,12 +111,13 @@ where
             Some((incarnation, checks)) if state.is_up && *incarnation == state.incarnation => {
                 monitor.is_healthy = checks.take().transpose()?.is_some();
             }
-            _ if deadline.elapsed() > timing.start_period + self.system.start_timeout * 2 => {
+            _ if deadline.elapsed() > timing.start_period + self.system.times.start_timeout * 2 => {
                 return Err("it never ran for long enough to pass its check".to_owned());
             }
             checks if state.is_up => {
                 let (words, shell) = (&monitor.words, without_time_limit(self.hosts.shell(node)));
-                let check = Check::new(words, &shell, &self.system.login.headers, timing.timeout);
+                let check =
+                    Check::new(words, &shell, &self.system.clients.login.headers, timing.timeout);
                 let check = (check, monitor.place.clone(), describe_command(words));
                 let work = repeat_check(check, timing, deadline, self.state.has_begun);
                 *checks = Some((state.incarnation, Background::spawn(work)));

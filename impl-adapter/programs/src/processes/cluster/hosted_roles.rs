@@ -93,7 +93,7 @@ where
         let is_overdue = !has_begun
             && has_failed
             && hosted.restarts >= EXITS_MIN
-            && hosted.first_start.elapsed() >= self.system.start_timeout;
+            && hosted.first_start.elapsed() >= self.system.times.start_timeout;
         match spec.restart.filter(|it| it.applies(has_failed, hosted.restarts) && !is_overdue) {
             Some(policy) => {
                 let delay = policy.delay_after(earlier, self.state.timing.settle / DELAY_PARTS);

@@ -54,7 +54,7 @@ impl RealCluster {
             socket_table("udp").iter().any(|(socket, _)| owners.contains_key(socket))
         };
         self.nodes.len() > 1
-            && (spec.member.is_some()
+            && (spec.replication.member.is_some()
                 || spec.start.mentions("peer_port")
                 || !spec.named_ports.is_empty()
                 || has_udp())

@@ -302,7 +302,7 @@ where
     /// `prepare` may rely on an empty directory, so this removes the files of an interrupted attempt.
     async fn prepare_new_member(&mut self, node: NodeId) -> Result<()> {
         let spec = self.spec_of(node);
-        let runs_prepare = spec.prepare.is_some() && !spec.prepares_once;
+        let runs_prepare = spec.preparation.command.is_some() && !spec.preparation.runs_once;
         if runs_prepare && self.nodes[node.index()].member.is_half_prepared {
             let directory = self.hosts.folder(node).display().to_string();
             let words = ["find", &directory, "-mindepth", "1", "-delete"].map(str::to_owned);

@@ -118,7 +118,7 @@ where
 
     /// Tells the simulator the members of a node, as soon as that has named them.
     pub(super) fn report_members(&self, node: NodeId) {
-        let Some(query) = &self.spec_of(node).queries.list_members else { return };
+        let Some(query) = &self.spec_of(node).replication.queries.list_members else { return };
         let reader = self.reader(query, node);
         tokio::spawn(async move {
             if let Ok(members) = Members::read(&reader).await {

@@ -55,7 +55,7 @@ where
     /// The key `metrics` of the target file does not lead to metrics.
     pub(in crate::processes) async fn start_monitor(&mut self) -> std::io::Result<()> {
         for node in self.state.ids() {
-            let deadline = Instant::now() + START_MAX.min(self.system.start_timeout);
+            let deadline = Instant::now() + START_MAX.min(self.system.times.start_timeout);
             let mut first = Scrape::new();
             let endpoint = self.metrics_endpoint(node).filter(|_| self.is_present(node));
             while let Some(endpoint) = endpoint.as_ref().filter(|_| first.is_empty()) {
@@ -79,8 +79,8 @@ where
     }
 
     pub(super) fn metrics_endpoint(&self, node: NodeId) -> Option<Endpoint> {
-        let url = self.fill(self.spec_of(node).metrics.as_ref()?, node).concat();
-        Some((url, self.system.login.headers.clone()))
+        let url = self.fill(self.spec_of(node).monitoring.metrics.as_ref()?, node).concat();
+        Some((url, self.system.clients.login.headers.clone()))
     }
 
     /// Records the samples that have arrived, and asks for the next ones.
@@ -97,6 +97,7 @@ where
                 *sampler = Sampler { incarnation, first: None, next: JoinSet::new() };
                 Some(
                     self.spec_of(node)
+                        .monitoring
                         .metrics
                         .as_ref()
                         .map(|_| failed_scrape())

@@ -61,7 +61,7 @@ pub(super) struct Observer {
 
 impl Observer {
     fn check(&self, words: &[String]) -> Check {
-        Check::new(words, &self.shell, &self.system.login.headers, self.timeout)
+        Check::new(words, &self.shell, &self.system.clients.login.headers, self.timeout)
     }
 
     pub(super) async fn run(mut self) {
@@ -74,7 +74,7 @@ impl Observer {
         let listens = self.has_port && (self.ready.is_none() || listens(self.address).await);
         // Ignore errors: the receiver is only gone when the cluster ends.
         let _ = self.sender.send(ClusterEvent::Started(self.node, self.incarnation, listens));
-        if self.spec.failover.is_some() && self.spec.has_client() {
+        if self.spec.replication.failover.is_some() && self.spec.has_client() {
             self.report("a write at the leader did not reach it".to_owned());
             self.catch_up().await;
         }
@@ -164,7 +164,7 @@ impl Observer {
     async fn await_next_question(&mut self) {
         let is_simulated = matches!(self.shell, Shell::Simulated(_));
         let questions = if is_simulated && self.leads.is_some() { 10 } else { 30 };
-        let least = (self.system.longest_pause / questions).clamp(LEADS_POLL, READY_POLL_MAX);
+        let least = (self.system.times.longest_pause / questions).clamp(LEADS_POLL, READY_POLL_MAX);
         let asked = Instant::now();
         if is_simulated {
             let quiet = self.last_change.borrow_and_update().elapsed();

@@ -208,7 +208,11 @@ impl Hosts for RealHosts {
         std::fs::write(&facts, MARK)?;
         self.launcher.give(&facts)?;
         self.facts.watch(node, &facts, files.1);
-        self.defects.begin_life(node, files.1, scanner_of(&self.system.spec_of(node).fatal_log))?;
+        self.defects.begin_life(
+            node,
+            files.1,
+            scanner_of(&self.system.spec_of(node).monitoring.fatal_log),
+        )?;
         let variables = [lease.variables.clone(), vec![(FACTS_VARIABLE, facts.into())]].concat();
         let launcher = state.machine.launcher(&self.launcher.with_variables(variables));
         let launcher = launcher.in_namespace(self.links.namespace(node));
@@ -272,7 +276,7 @@ impl RealCluster {
             .iter()
             .map(|ports| [ports.for_nodes(system.only_spec()), ports.named.clone()].concat());
         let links = Links::new(system.network, &listened.collect::<Vec<_>>()).await?;
-        let mut launcher = Launcher::new(system.program_path(), system.user.as_deref())?;
+        let mut launcher = Launcher::new(system.path.variable(), system.user.as_deref())?;
         launcher.command_limit = system.command_limit();
         let library = fault_that_needs_library(&schedule.claim)
             .map(|_| unpack_library(&launcher, &mut watchdog))
@@ -314,7 +318,7 @@ impl RealCluster {
         };
         let mut cluster = ProcessCluster::new(&system, workload, hosts, ports, schedule);
         cluster.clients.record_assertions(cluster.hosts.assertions.clone());
-        cluster.begins_with = begins_with;
+        cluster.backups.restored = begins_with;
         if let Err(error) = cluster.set_up().await {
             let error = match cluster.hosts.assertions.take().violation(Time::ZERO) {
                 Some(found) => Error::new(error.kind(), format!("{}\n{error}", found.explanation)),
@@ -816,7 +820,8 @@ impl Backend for RealCluster {
             }
             (Fault::Operator(what), _) => {
                 let target = nodes.first().map(|node| (*node, self.action_state(*node)));
-                let admitted = admit_step((&self.state.claim, self.begins_unformed), what, target)?;
+                let admitted =
+                    admit_step((&self.state.claim, self.set_up.begins_unformed), what, target)?;
                 admitted.into_iter().for_each(|it| self.follow_instruction(it));
                 Ok(nodes.first().copied())
             }

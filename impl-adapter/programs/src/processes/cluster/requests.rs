@@ -101,7 +101,8 @@ where
     }
 
     fn session_key(&self, client: ClientId, node: NodeId) -> SessionKey {
-        let reaches_all = self.system.client.command().is_some_and(|command| !command.names_node());
+        let reaches_all =
+            self.system.clients.kind.command().is_some_and(|command| !command.names_node());
         (client, (!reaches_all).then_some(node))
     }
 
@@ -128,8 +129,11 @@ where
     /// The name in the history of a client with a new connection. A new process of a client command cannot
     /// know what the last one saw, so it is another session. Built-in clients have no such state.
     fn begin_session(&mut self, client: ClientId) -> ClientId {
-        let judges_sessions = self.system.promise.judges_sessions();
-        if !judges_sessions || self.system.client.command().is_none() || client == ClientId::PROBE {
+        let judges_sessions = self.system.claims.promise.judges_sessions();
+        if !judges_sessions
+            || self.system.clients.kind.command().is_none()
+            || client == ClientId::PROBE
+        {
             return client;
         }
         let name = self.sessions.new_name(client);
@@ -196,8 +200,8 @@ where
             ClientOp::Delete(_) => false,
             _ => !AnySpec::is_read(op),
         };
-        matches!(self.system.promise, Promise::KeepsWrites | Promise::Recovers)
-            && self.begins_with.is_none()
+        matches!(self.system.claims.promise, Promise::KeepsWrites | Promise::Recovers)
+            && self.backups.restored.is_none()
             && !self
                 .state
                 .recorder

@@ -140,8 +140,8 @@ impl Restarts {
         let (count, lasted) = (exits.in_a_row, now.saturating_sub(exits.since));
         let limit = match self.calm_since {
             // Restarts are a usual way to wait for a dependency.
-            _ if exit.is_in_set_up && spec.has_dependencies() => system.start_timeout,
-            _ if exit.is_in_set_up => system.start_timeout / SET_UP_PARTS,
+            _ if exit.is_in_set_up && spec.has_dependencies() => system.times.start_timeout,
+            _ if exit.is_in_set_up => system.times.start_timeout / SET_UP_PARTS,
             Some(_) => settle,
             None => Duration::MAX,
         };

@@ -25,7 +25,7 @@ where
     /// Finds out which nodes serve clients at the same time, unless that is known.
     pub(super) async fn find_serving_nodes(&mut self) -> Result<()> {
         let is_needed = self.system.has_several_servers(self.nodes.len() as u32);
-        if !is_needed || self.first_serving.is_some() || self.begins_with.is_some() {
+        if !is_needed || self.set_up.first_serving.is_some() || self.backups.restored.is_some() {
             return Ok(());
         }
         self.hosts.publish(Change::SeeksServing);
@@ -43,14 +43,15 @@ where
             run_for(self, PROBE_PAUSE).await?;
         }
         self.hosts.publish(Change::Serving(&most));
-        self.first_serving = Some(most);
+        self.set_up.first_serving = Some(most);
         Ok(())
     }
 
     /// Waits until a node answers a read. Some systems refuse all reads before their first write, so the wait just ends
     /// after a part of the start timeout.
     pub(super) async fn await_first_read(&mut self) -> Result<()> {
-        let deadline = Instant::now() + self.system.start_timeout / super::set_up::READY_PARTS;
+        let deadline =
+            Instant::now() + self.system.times.start_timeout / super::set_up::READY_PARTS;
         while let Some(read) = (self.workload.service_read)(&self.system)
             && self.nodes_that_answer(&read).await.is_empty()
             && Instant::now() < deadline
@@ -63,7 +64,9 @@ where
     /// The number of nodes that must answer each final read. A node that is not ready has its own
     /// verdict.
     pub(super) fn required_servers(&self) -> usize {
-        let Some(first) = self.first_serving.as_ref().filter(|it| !it.is_empty()) else { return 1 };
+        let Some(first) = self.set_up.first_serving.as_ref().filter(|it| !it.is_empty()) else {
+            return 1;
+        };
         let silent = self.first_members().count() - first.len();
         let are_ready = self.state.nodes.iter().all(NodeState::is_settled);
         if are_ready { self.present().count().saturating_sub(silent).max(1) } else { 1 }

@@ -40,7 +40,7 @@ fn in_order_of_start(roles: &[Role]) -> Vec<&Role> {
         stages.push(role.after.iter().map(|earlier| stages[*earlier] + 1).max().unwrap_or(0));
     }
     let mut order: Vec<usize> = (0..roles.len()).collect();
-    if roles.iter().any(|role| role.spec.health.is_some()) {
+    if roles.iter().any(|role| role.spec.monitoring.health.is_some()) {
         order.sort_by_key(|index| (stages[*index], roles[*index].is_job()));
     }
     order.into_iter().map(|index| &roles[index]).collect()
@@ -65,17 +65,18 @@ where
             false => self.start_in_order().await?,
         };
         for role in &unformed {
-            match self.begins_unformed {
+            match self.set_up.begins_unformed {
                 true => self.form_beside_steps(role).await?,
                 false => self.form(role).await?,
             }
         }
-        if self.begins_unformed {
+        if self.set_up.begins_unformed {
             // The rest of the start may have to wait for the end of the faults.
-            self.state.timing.settle = self.state.timing.settle.max(self.system.start_timeout);
+            self.state.timing.settle =
+                self.state.timing.settle.max(self.system.times.start_timeout);
             return Ok(());
         }
-        if self.system.has_client() && self.skips_setup_write {
+        if self.system.has_client() && self.set_up.skips_write {
             self.await_first_read().await?;
         } else if self.system.has_client() {
             // With a wrong password, clients also cannot ask for the leader.
@@ -172,9 +173,9 @@ where
         if !H::IS_SIMULATED {
             self.system.report_slow_set_up(|| format!("{what}. {}", self.hosts.last_output(node)));
         } else if self.hosts.kernel().has(KernelBehaviour::SetupBackoff)
-            && self.last_wait_report.is_none_or(|last| last.elapsed() >= QUIET_WAIT)
+            && self.set_up.last_wait_report.is_none_or(|last| last.elapsed() >= QUIET_WAIT)
         {
-            self.last_wait_report = Some(Instant::now());
+            self.set_up.last_wait_report = Some(Instant::now());
             self.hosts.publish(Change::Waiting(what));
         }
     }
@@ -183,14 +184,14 @@ where
     async fn back_off(&mut self, began: Instant, eager: Duration) -> Result<()> {
         let waited = began.elapsed();
         let grows = waited >= eager && self.hosts.kernel().has(KernelBehaviour::SetupBackoff);
-        let left = self.system.start_timeout.saturating_sub(waited);
+        let left = self.system.times.start_timeout.saturating_sub(waited);
         let pause = if grows { (waited / 2).min(BACKOFF_MAX).min(left) } else { Duration::ZERO };
         run_for(self, pause.max(PROBE_PAUSE)).await
     }
 
     /// Waits until the nodes of a role are ready.
     pub(super) async fn form(&mut self, role: &Role) -> Result<()> {
-        if self.hosts.has_proxy() || role.spec.setup.is_some() {
+        if self.hosts.has_proxy() || role.spec.preparation.setup.is_some() {
             self.wait_for_ports(role).await?;
         }
         self.hosts.accept_connections();
@@ -203,17 +204,21 @@ where
 
     /// Waits only until the nodes of a role can begin to form their cluster.
     async fn form_beside_steps(&mut self, role: &Role) -> Result<()> {
-        if self.hosts.has_proxy() || role.spec.setup.is_some() {
+        if self.hosts.has_proxy() || role.spec.preparation.setup.is_some() {
             self.wait_for_ports(role).await?;
         }
         self.hosts.accept_connections();
-        role.spec.setup.iter().for_each(|it| self.begin_set_up_command(role.host, it.clone()));
+        role.spec
+            .preparation
+            .setup
+            .iter()
+            .for_each(|it| self.begin_set_up_command(role.host, it.clone()));
         Ok(())
     }
 
     /// Pauses before the next attempt of a stage, or gives up with these words.
     async fn retry(&mut self, began: Instant, node: NodeId, what: &str, why: &str) -> Result<()> {
-        let limit = self.system.start_timeout;
+        let limit = self.system.times.start_timeout;
         if began.elapsed() >= limit {
             let output = self.hosts.last_output(node);
             return Err(Error::other(format!(
@@ -226,14 +231,14 @@ where
 
     /// Waits until each node listens for the others. Some never do, because they use UDP.
     async fn wait_for_ports(&mut self, role: &Role) -> Result<()> {
-        let deadline = Instant::now() + self.system.start_timeout;
+        let deadline = Instant::now() + self.system.times.start_timeout;
         for node in self.members_of(role).into_iter().filter(|_| role.spec.has_port()) {
             for port in self.nodes[node.index()].ports.for_nodes(&role.spec) {
                 while !listens((self.hosts.host(node), port).into()).await
                     && Instant::now() < deadline
                 {
                     let what = format!("{node} does not listen at port {port}");
-                    self.report_wait(deadline - self.system.start_timeout, node, &what);
+                    self.report_wait(deadline - self.system.times.start_timeout, node, &what);
                     run_for(self, READY_POLL).await?;
                 }
             }
@@ -242,7 +247,7 @@ where
     }
 
     async fn run_setup_command(&mut self, role: &Role) -> Result<()> {
-        let Some(setup) = &role.spec.setup else { return Ok(()) };
+        let Some(setup) = &role.spec.preparation.setup else { return Ok(()) };
         let (began, node) = (Instant::now(), role.host);
         let words = self.fill(setup, node);
         while let Err(error) = self.hosts.shell(node).run(&words).await {
@@ -260,8 +265,8 @@ where
             let obstacle = self.nodes[node.index()].obstacle.clone();
             let why = if obstacle.is_empty() { "`ready` has not ended" } else { &obstacle };
             let is_overdue = !self.hosts.has_formed_before()
-                && began.elapsed() >= self.system.start_timeout / READY_PARTS;
-            if is_overdue && !obstacle.is_empty() && self.system.operations.is_none() {
+                && began.elapsed() >= self.system.times.start_timeout / READY_PARTS;
+            if is_overdue && !obstacle.is_empty() && self.system.load.operations.is_none() {
                 let read = self.clients.request::<PutGet>(node, None, &Get(FIRST_OWN_KEY)).await;
                 // A node that has only just started gets the time to pass `ready`.
                 if read.problem.is_none()
@@ -272,7 +277,7 @@ where
                     )));
                 }
             }
-            let is_last_attempt = began.elapsed() + READY_POLL >= self.system.start_timeout;
+            let is_last_attempt = began.elapsed() + READY_POLL >= self.system.times.start_timeout;
             if is_last_attempt && self.awaits_optional_port(node) {
                 self.stop_awaiting_ports(node);
                 began = Instant::now();
@@ -287,7 +292,7 @@ where
         self.spec_of(node).has_optional_port()
             && state.is_up
             && !state.is_ready
-            && !self.unused_ports.contains(&node)
+            && !self.set_up.unused_ports.contains(&node)
     }
 
     /// Lets a node and its replicas become ready without their port, since Docker does not wait for one either.
@@ -295,7 +300,7 @@ where
         let replicas: Vec<NodeId> = self.system.role_of(node).nodes().collect();
         for replica in replicas {
             if self.awaits_optional_port(replica) {
-                self.unused_ports.push(replica);
+                self.set_up.unused_ports.push(replica);
                 self.hosts.publish(Change::UnusedPort(replica));
                 self.observe_readiness(replica);
             }
@@ -354,7 +359,7 @@ where
                 if reply.outcome != Outcome::Refused || reply.connection.is_none() {
                     refused_since = None;
                 } else if refused_since.get_or_insert_with(Instant::now).elapsed()
-                    >= self.system.start_timeout / 2
+                    >= self.system.times.start_timeout / 2
                 {
                     why = format!("{why}. {REFUSED_SET_UP}; check `client` and `workload`");
                 }
@@ -370,9 +375,9 @@ where
     /// only if the target file allows that.
     pub(super) async fn prepare_folder(&self, node: NodeId) -> Result<()> {
         let spec = self.spec_of(node);
-        let Some(prepare) = &spec.prepare else { return Ok(()) };
+        let Some(prepare) = &spec.preparation.command else { return Ok(()) };
         let words = self.fill(prepare, node);
-        if spec.prepares_once {
+        if spec.preparation.runs_once {
             return self.hosts.copy_prepared(node, &words).await;
         }
         self.hosts.shell(node).run(&words).await.map(drop)
@@ -383,7 +388,9 @@ where
         const SCRIPT: &str =
             r#"case $0 in */*) mkdir -p "./${0%/*}"; esac; printf %s "$1" >"./$0""#;
         let spec = Arc::clone(self.spec_of(node));
-        for (path, content) in spec.files.iter().filter(|_| self.nodes[node.index()].lacks_files) {
+        for (path, content) in
+            spec.preparation.files.iter().filter(|_| self.nodes[node.index()].lacks_files)
+        {
             let words = ["sh", "-ec", SCRIPT, path, &self.fill(content, node).join(" ")];
             // The error would quote the whole content, with its passwords.
             let failed =

@@ -276,12 +276,12 @@ impl SimulatedCluster {
         let timing = Timing { client_timeout, settle, ..Timing::DEFAULT };
         let schedule = Schedule { timing, ..Schedule::new(start.nodes) };
         let mut cluster = Self::of_source(&start.source, workload, start.kernel, &schedule)?;
-        cluster.begins_unformed = start.is_unformed;
-        cluster.skips_setup_write = start.skips_write;
-        cluster.unused_ports = start.unused_ports.iter().copied().map(NodeId).collect();
-        cluster.begins_with =
+        cluster.set_up.begins_unformed = start.is_unformed;
+        cluster.set_up.skips_write = start.skips_write;
+        cluster.set_up.unused_ports = start.unused_ports.iter().copied().map(NodeId).collect();
+        cluster.backups.restored =
             start.backup.map(|(number, node)| (cluster.hosts.backup_path(number), NodeId(node)));
-        cluster.first_serving =
+        cluster.set_up.first_serving =
             start.serving.as_ref().map(|all| all.iter().copied().map(NodeId).collect());
         let (sender, commands) = (cluster.sender.clone(), cluster.hosts.commands.clone());
         let (answers, rejections) = mpsc::channel();
@@ -439,7 +439,7 @@ impl SimulatedCluster {
     }
 
     async fn begin_steps(&mut self, tries_digest: bool, samples_metrics: bool) -> Result<()> {
-        if samples_metrics && self.system.specs().any(|part| part.metrics.is_some()) {
+        if samples_metrics && self.system.specs().any(|part| part.monitoring.metrics.is_some()) {
             self.start_monitor().await?;
         }
         if tries_digest {

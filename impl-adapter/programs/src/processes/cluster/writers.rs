@@ -76,7 +76,7 @@ where
 {
     /// Starts the writers that the target file asks for.
     pub(super) fn start_writers(&mut self) {
-        if self.system.writers == 0 || self.begins_unformed {
+        if self.system.load.writers == 0 || self.set_up.begins_unformed {
             return;
         }
         let servers = watch::Sender::new(self.servers());
@@ -85,10 +85,10 @@ where
             servers: servers.subscribe(),
             acknowledged: Arc::default(),
             deletes: AnySpec::delete_of(&(self.workload.probe)(&self.system, 0)).is_some(),
-            pause: H::IS_SIMULATED.then(|| SIMULATED_INTERVAL * self.system.writers),
+            pause: H::IS_SIMULATED.then(|| SIMULATED_INTERVAL * self.system.load.writers),
         };
         let start = |number| Task::spawn(writer.clone().write(number, self.state.started_at));
-        let tasks = (0..self.system.writers).map(start).collect();
+        let tasks = (0..self.system.load.writers).map(start).collect();
         self.writers = Some(Writers { tasks, servers, writer });
     }
 
@@ -105,14 +105,14 @@ where
         writers.tasks.clear();
         let acknowledged = lock(&writers.writer.acknowledged).len();
         let text =
-            format!("{} writers had {acknowledged} writes acknowledged", self.system.writers);
+            format!("{} writers had {acknowledged} writes acknowledged", self.system.load.writers);
         self.state.record_event(None, EventKind::Note(text));
     }
 
     /// Reads every acknowledged write, if the system promises to keep them.
     pub(super) async fn read_back_writers(&mut self) -> Result<()> {
         let may_lose = matches!(
-            self.system.promise,
+            self.system.claims.promise,
             Promise::Recovers | Promise::Consistent(_) | Promise::DurableAfterFlush
         );
         let Some(Writers { writer, .. }) = self.writers.as_ref().filter(|_| !may_lose) else {
@@ -121,7 +121,7 @@ where
         let settle = self.state.timing.settle;
         let all = lock(&writer.acknowledged).iter().filter(|write| !write.is_delete).count();
         let mut readers: JoinSet<_> =
-            (0..self.system.writers).map(|_| writer.clone().read_back(settle)).collect();
+            (0..self.system.load.writers).map(|_| writer.clone().read_back(settle)).collect();
         let mut misses = Vec::new();
         while !readers.is_empty() && !self.state.recorder.is_over() {
             match readers.try_join_next() {

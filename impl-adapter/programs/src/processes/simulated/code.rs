@@ -333,7 +333,7 @@ impl Code {
             let words = fill(&spec.start);
             let find = |name: &str| match spec.container() {
                 Some(own) => own.find_program(name),
-                None => find_program(name, &spec.program_path()),
+                None => find_program(name, &spec.path.variable()),
             };
             let programs = match spec.container() {
                 // An entrypoint often runs one of its arguments in the end. The image may lack `env`.

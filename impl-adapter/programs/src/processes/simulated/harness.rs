@@ -109,42 +109,21 @@ enum Progress {
 /// Times are those of the operator's clock, which does not start anew with the steps.
 #[derive(Default)]
 struct State {
-    machine: Option<Machine>,
-    /// The number of system calls on that machine since the setup.
-    calls: u64,
-    /// The operator's time at which the time of the run is 0.
-    offset: Duration,
-    /// When the machine wants its next event, and when the simulator calls next.
-    machine_due: Option<Time>,
-    wake: Option<Time>,
-    /// All messages take the same time, so these are in the order of their arrival.
-    transits: VecDeque<(Time, Transit)>,
-    inputs: Vec<Input>,
-    /// The state of each node that the operator knows.
-    machines: Vec<MachineState>,
+    operator: OperatorMachine,
+    known: Knowledge,
     /// The nodes whose present or last life has ended by itself.
     exited: Vec<NodeId>,
     restarts: Restarts,
     /// The effects of actions on each node, as the operator has reported them.
     actions: Vec<ActionState>,
-    /// Whether the operator knows that an expectation has ended all faults.
-    knows_abort: bool,
     /// The end of the quiet periods that programs have asked for.
     quiet_until: Duration,
     /// The commands that run, each with its node and the index of the backup that it prints.
     jobs: BTreeMap<JobId, (NodeId, Option<usize>)>,
-    /// Number of faults that have taken effect, as far as the operator knows.
-    faults: u64,
-    /// Number of orders that were sent, and that the operator has handled.
-    orders: u64,
-    handled: u64,
-    is_busy: bool,
-    open_requests: usize,
+    orders: Orders,
     progress: Progress,
     moments: BTreeMap<u64, Moment>,
     archives: BTreeMap<usize, Arc<[u8]>>,
-    /// The last line that the machine has printed.
-    last_line: String,
     findings: Option<Findings>,
     /// The end of the run by these findings. Test commands may follow.
     end: Option<End>,
@@ -152,8 +131,6 @@ struct State {
     tests: TestRuns,
     /// The steps that have named a command for the end of the run, and whose next steps still wait.
     noted_steps: Vec<usize>,
-    /// The leader of each node by its facts, as far as the operator knows it.
-    leaderships: BTreeMap<NodeId, Leadership>,
     /// The `available_` commands.
     probe_tests: Vec<ProbeTest>,
     /// The answers to the last question for the members.
@@ -162,10 +139,51 @@ struct State {
     recovered: Vec<NodeId>,
 }
 
+/// The machine of the operator and the clients, and the messages that are on their way to and from it.
+#[derive(Default)]
+struct OperatorMachine {
+    machine: Option<Machine>,
+    /// The number of system calls on that machine since the setup.
+    calls: u64,
+    /// The operator's time at which the time of the run is 0.
+    offset: Duration,
+    /// When the machine wants its next event, and when the simulator calls next.
+    due: Option<Time>,
+    wake: Option<Time>,
+    /// All messages take the same time, so these are in the order of their arrival.
+    transits: VecDeque<(Time, Transit)>,
+    inputs: Vec<Input>,
+    /// The last line that the machine has printed.
+    last_line: String,
+}
+
+/// The progress of the operator with its orders.
+#[derive(Default)]
+struct Orders {
+    /// Number of orders that were sent, and that the operator has handled.
+    sent: u64,
+    handled: u64,
+    is_busy: bool,
+    open_requests: usize,
+}
+
+/// The facts about the run that the operator has been sent.
+#[derive(Default)]
+struct Knowledge {
+    /// The state of each node that the operator knows.
+    machines: Vec<MachineState>,
+    /// Whether the operator knows that an expectation has ended all faults.
+    is_aborted: bool,
+    /// Number of faults that have taken effect, as far as the operator knows.
+    faults: u64,
+    /// The leader of each node by its facts, as far as the operator knows it.
+    leaderships: BTreeMap<NodeId, Leadership>,
+}
+
 impl State {
     fn order(&mut self, order: Order) {
-        self.orders += 1;
-        self.inputs.push(Input::Message(encode(&ToOperator::Order(order))));
+        self.orders.sent += 1;
+        self.operator.inputs.push(Input::Message(encode(&ToOperator::Order(order))));
     }
 
     fn end_job(&mut self, job: JobId, mut result: Option<Printed>) {
@@ -173,21 +191,21 @@ impl State {
         if let Some((number, printed)) = backup.zip(result.as_mut()) {
             self.archives.insert(number, std::mem::take(&mut printed.output).into());
         }
-        self.inputs.push(Input::Message(encode(&ToOperator::Ended(job, result))));
+        self.operator.inputs.push(Input::Message(encode(&ToOperator::Ended(job, result))));
     }
 
     fn send(&mut self, now: Time, transit: Transit) {
-        self.transits.push_back((now + self.offset + LATENCY, transit));
+        self.operator.transits.push_back((now + self.operator.offset + LATENCY, transit));
     }
 
     /// Takes a packet for the operator's machine, or passes on one of a command.
     fn receive(&mut self, from: NodeId, message: schism_linux_node::Message, now: Time) {
         let receiver = packet(&message).and_then(Packet::receiver);
-        if let Some(to) = receiver.filter(|to| usize::from(*to) <= self.machines.len()) {
+        if let Some(to) = receiver.filter(|to| usize::from(*to) <= self.known.machines.len()) {
             return self.send(now, Transit::To(NodeId(to.into()), None, message.into()));
         }
         if let Arrival::Input(input, reply) = arrival(from, message) {
-            self.inputs.push(input);
+            self.operator.inputs.push(input);
             if let Some(reply) = reply {
                 self.send(now, Transit::To(from, None, reply.into()));
             }
@@ -242,7 +260,10 @@ impl SystemHarness {
             upgraded: RefCell::default(),
             final_tests: lag::FinalTests::default(),
             state: RefCell::new(State {
-                machines: vec![MachineState::Running(0); schedule.nodes as usize],
+                known: Knowledge {
+                    machines: vec![MachineState::Running(0); schedule.nodes as usize],
+                    ..Knowledge::default()
+                },
                 actions: vec![ActionState::default(); schedule.nodes as usize],
                 probe_tests: own_checks::probe_tests(&system.system),
                 ..State::default()
@@ -337,8 +358,8 @@ impl SystemHarness {
             unused_ports: self.known_unused_ports(),
         };
         let state = &mut *self.state.borrow_mut();
-        state.machine = Some((self.system.start_operator)(&boot)?);
-        state.inputs.push(Input::Message(encode(&start)));
+        state.operator.machine = Some((self.system.start_operator)(&boot)?);
+        state.operator.inputs.push(Input::Message(encode(&start)));
         Ok(())
     }
 
@@ -365,11 +386,11 @@ impl SystemHarness {
     fn deliver(&self, run: &mut ServerRun<'_, '_>) {
         while !run.is_over() {
             let mut state = self.state.borrow_mut();
-            let now = run.now() + state.offset;
-            if state.transits.front().is_none_or(|(at, _)| *at > now) {
+            let now = run.now() + state.operator.offset;
+            if state.operator.transits.front().is_none_or(|(at, _)| *at > now) {
                 return;
             }
-            let Some((_, transit)) = state.transits.pop_front() else { return };
+            let Some((_, transit)) = state.operator.transits.pop_front() else { return };
             if let Transit::To(to, _, body) = &transit {
                 run.capture_arrival([self.own_id(), *to], body);
             }
@@ -398,7 +419,7 @@ impl SystemHarness {
                         }
                     }
                     _ => {
-                        let has_more = state.transits.front().is_some_and(|(at, next)| {
+                        let has_more = state.operator.transits.front().is_some_and(|(at, next)| {
                             *at <= now && matches!(next, Transit::To(node, ..) if *node == to)
                         });
                         drop(state);
@@ -414,18 +435,18 @@ impl SystemHarness {
     fn watch_nodes(&self, run: &ServerRun<'_, '_>) {
         let state = &mut *self.state.borrow_mut();
         let faults = run.trace().counts.faults.iter().sum();
-        if std::mem::replace(&mut state.faults, faults) != faults {
+        if std::mem::replace(&mut state.known.faults, faults) != faults {
             state.order(Order::Fault);
         }
         for id in self.nodes() {
             let new = run.machine(id);
-            let old = std::mem::replace(&mut state.machines[id.index()], new);
+            let old = std::mem::replace(&mut state.known.machines[id.index()], new);
             let node = id.0;
             let is_same_life = life(old) == life(new);
             if !is_same_life && life(old).is_some() {
                 let has_exited = state.exited.extract_if(.., |other| *other == id).count() > 0;
                 state.order(Order::Down { node, has_exited });
-                state.leaderships.remove(&id);
+                state.known.leaderships.remove(&id);
                 self.observations.volumes.borrow_mut().end_life(id);
                 let jobs = state.jobs.iter().filter(|(_, (other, _))| *other == id);
                 let jobs: Vec<JobId> = jobs.map(|(job, _)| *job).collect();
@@ -446,16 +467,20 @@ impl SystemHarness {
     /// Lets the operator's machine handle its inputs and its timeouts.
     fn step_machine(&self, now: Time) -> (Vec<Output>, bool) {
         let state = &mut *self.state.borrow_mut();
-        let now = now + state.offset;
-        state.inputs.splice(..0, self.observations.volumes.borrow_mut().take_unread(self.own_id()));
-        let is_due = !state.inputs.is_empty() || state.machine_due.is_some_and(|due| due <= now);
-        let Some(machine) = state.machine.as_mut().filter(|_| is_due) else {
+        let now = now + state.operator.offset;
+        state
+            .operator
+            .inputs
+            .splice(..0, self.observations.volumes.borrow_mut().take_unread(self.own_id()));
+        let is_due =
+            !state.operator.inputs.is_empty() || state.operator.due.is_some_and(|due| due <= now);
+        let Some(machine) = state.operator.machine.as_mut().filter(|_| is_due) else {
             return (Vec::new(), false);
         };
-        let step = machine.step(Clocks { now: now.0 * 1_000, jumped: 0 }, &state.inputs);
-        state.inputs.clear();
-        state.calls += u64::from(step.calls);
-        state.machine_due = step.wake_at.map(|due| Time(due.div_ceil(1_000)));
+        let step = machine.step(Clocks { now: now.0 * 1_000, jumped: 0 }, &state.operator.inputs);
+        state.operator.inputs.clear();
+        state.operator.calls += u64::from(step.calls);
+        state.operator.due = step.wake_at.map(|due| Time(due.div_ceil(1_000)));
         (step.outputs, step.ending.is_some())
     }
 
@@ -473,7 +498,7 @@ impl SystemHarness {
                 self.observations.volumes.borrow_mut().append(Some(self.own_id()), *change);
             }
             Output::Message(bytes) => self.handle_notice(run, decode(&bytes)),
-            Output::Log(line) => self.state.borrow_mut().last_line += &format!(" {line}"),
+            Output::Log(line) => self.state.borrow_mut().operator.last_line += &format!(" {line}"),
             Output::Unsupported(reason) | Output::Spins(reason) => {
                 let who = if self.has_open_test() { "a test or a client" } else { "a client" };
                 self.give_up(run, &format!("{who} {reason}"));
@@ -510,7 +535,7 @@ impl SystemHarness {
             Notice::Recovered(nodes) => self.note_recovered(&nodes),
             Notice::Progress { handled, is_busy } => {
                 let state = &mut *self.state.borrow_mut();
-                (state.handled, state.is_busy) = (handled, is_busy);
+                (state.orders.handled, state.orders.is_busy) = (handled, is_busy);
             }
             Notice::Status { node, status } => facts::record_status(run, NodeId(node), status),
             Notice::Elected { node, group, term } => {
@@ -528,7 +553,7 @@ impl SystemHarness {
                 entry.request = RequestId { client: ClientId(client), number };
             }
             Notice::Completed { operation, node, outcome, error, exchanges } => {
-                self.state.borrow_mut().open_requests -= 1;
+                self.state.borrow_mut().orders.open_requests -= 1;
                 let remarks = &mut run.extend_trace().0.remarks;
                 remarks.errors.extend(error.map(|error| (operation, self.with_real_paths(error))));
                 if self.options.is_shown {
@@ -639,7 +664,8 @@ impl SystemHarness {
         self.system.system.count_patterns(&matched, &mut trace.remarks);
         self.state.borrow().restarts.record(&self.system.system, &mut trace.remarks);
         self.system.system.complete_remarks(trace, ProgramRemarks::new(label_packet, Vec::new()));
-        let State { findings, moments, archives, calls, .. } = self.state.take();
+        let State { findings, moments, archives, operator: OperatorMachine { calls, .. }, .. } =
+            self.state.take();
         trace.remarks.system_calls += calls;
         if let Some(violation) = &mut trace.remarks.violation {
             violation.explanation =
@@ -697,7 +723,7 @@ impl Harness<Server> for SystemHarness {
             return;
         }
         self.mark_nodes(run);
-        if let Some(machine) = &mut self.state.borrow_mut().machine {
+        if let Some(machine) = &mut self.state.borrow_mut().operator.machine {
             machine.mark();
             machine.reseed(self.header.seed.0);
         }
@@ -709,7 +735,7 @@ impl Harness<Server> for SystemHarness {
             run.save_files();
         }
         let state = &mut *self.state.borrow_mut();
-        (state.offset, state.calls) = (run.now().since(Time::ZERO), 0);
+        (state.operator.offset, state.operator.calls) = (run.now().since(Time::ZERO), 0);
     }
 
     fn quiesce(&self, run: &mut ServerRun<'_, '_>) {
@@ -723,7 +749,7 @@ impl Harness<Server> for SystemHarness {
         self.state.borrow_mut().awaits_final_commands = !commands.is_empty()
             || self.system.system.has_restarts()
             || self.watches_late_exits()
-            || self.system.system.membership.is_some();
+            || self.system.system.claims.membership.is_some();
         if reads.is_none() {
             self.await_followers(run);
         }
@@ -752,7 +778,7 @@ impl Harness<Server> for SystemHarness {
 
     fn request_sent(&self, _: usize, operation: &Operation<AnySpec>) {
         let state = &mut *self.state.borrow_mut();
-        state.open_requests += 1;
+        state.orders.open_requests += 1;
         // The operator sends the others by itself.
         if let Some(node) = operation.node.filter(|_| operation.step.is_some()) {
             let op = operation.op.to_string();
@@ -773,7 +799,7 @@ impl Harness<Server> for SystemHarness {
     }
 
     fn is_declined_probe(&self, operation: &Operation<AnySpec>) -> bool {
-        self.system.system.operations.as_ref().is_some_and(Patterns::needs_granted_probe)
+        self.system.system.load.operations.as_ref().is_some_and(Patterns::needs_granted_probe)
             && !<AnySpec as schism::spec::Spec>::is_read(&operation.op)
             && matches!(&operation.outcome, schism::history::Outcome::Ok(it) if it.to_string() == "false")
     }
@@ -786,7 +812,7 @@ impl Harness<Server> for SystemHarness {
     }
 
     fn asks_only_leader(&self) -> bool {
-        self.system.system.requests_go_to_leader
+        self.system.system.clients.requests_go_to_leader
     }
 
     fn probe_tests(&self) -> Vec<ProbeTest> {
@@ -794,7 +820,8 @@ impl Harness<Server> for SystemHarness {
     }
 
     fn ask_for_members(&self, nodes: &[NodeId]) -> bool {
-        let can_ask = self.system.system.specs().any(|spec| spec.queries.list_members.is_some());
+        let can_ask =
+            self.system.system.specs().any(|spec| spec.replication.queries.list_members.is_some());
         let state = &mut *self.state.borrow_mut();
         state.members.clear();
         nodes.iter().filter(|_| can_ask).for_each(|node| state.order(Order::ListMembers(node.0)));
@@ -808,9 +835,9 @@ impl Harness<Server> for SystemHarness {
     fn are_replicas(&self, one: NodeId, other: NodeId) -> bool {
         let system = &self.system.system;
         let group = &system.groups[system.group_of(one)];
-        match system.specs().any(|spec| spec.queries.list_members.is_some()) {
+        match system.specs().any(|spec| spec.replication.queries.list_members.is_some()) {
             true => {
-                system.spec_of(one).queries.list_members.is_some()
+                system.spec_of(one).replication.queries.list_members.is_some()
                     && system.are_replicas(group, [one, other])
             }
             false => system.is_in(group, other),
@@ -848,8 +875,10 @@ impl Operator<Server> for SystemHarness {
             }
         }
         if has_ended && !run.is_over() {
-            let reason =
-                format!("the machine of the clients has ended:{}", self.state.borrow().last_line);
+            let reason = format!(
+                "the machine of the clients has ended:{}",
+                self.state.borrow().operator.last_line
+            );
             self.give_up(run, &reason);
         }
         self.watch_quiet_period(run);
@@ -857,26 +886,32 @@ impl Operator<Server> for SystemHarness {
         self.update_own_checks(run);
         self.announce_volume_changes(run);
         let state = &mut *self.state.borrow_mut();
-        let now = run.now() + state.offset;
-        let next =
-            state.transits.front().map(|(at, _)| *at).into_iter().chain(state.machine_due).min();
+        let now = run.now() + state.operator.offset;
+        let next = state
+            .operator
+            .transits
+            .front()
+            .map(|(at, _)| *at)
+            .into_iter()
+            .chain(state.operator.due)
+            .min();
         if let Some(next) = next
-            && state.wake.is_none_or(|wake| wake <= now || next < wake)
+            && state.operator.wake.is_none_or(|wake| wake <= now || next < wake)
         {
-            state.wake = Some(next);
+            state.operator.wake = Some(next);
             run.wake_at(run.now() + next.since(now));
         }
     }
 
     fn is_busy(&self) -> bool {
         let state = self.state.borrow();
-        state.is_busy || state.handled < state.orders
+        state.orders.is_busy || state.orders.handled < state.orders.sent
     }
 
     fn is_answer(&self, message: &Message) -> bool {
         let Message::Link(message) = message else { return false };
         let has_data = packet(message).is_some_and(|it| it.has_data() && !it.is_of_tool());
-        has_data && (self.state.borrow().open_requests > 0 || self.has_open_test())
+        has_data && (self.state.borrow().orders.open_requests > 0 || self.has_open_test())
     }
 
     fn admit_action(&self, node: NodeId, name: &str) -> Result<ActionTraits, String> {

@@ -173,6 +173,16 @@ struct Jobs {
     author_names: BTreeMap<JobId, String>,
     /// See [`NodeSpec::may_complete`]. The machine outlasts such an exit, since jobs may run on it.
     may_complete: bool,
+    life: Life,
+    observations: Rc<Observations>,
+    code: Arc<Code>,
+    /// The stall that the machine has.
+    stall: Option<ActiveStall>,
+}
+
+/// The state of a node's programs, from their start to their end.
+#[derive(Default)]
+struct Life {
     /// [`SERVER`], [`SIDECAR`] and attached services, as long as they have processes.
     programs: BTreeSet<JobId>,
     /// Whether the first process of the server has ended, and left others.
@@ -185,10 +195,6 @@ struct Jobs {
     was_ready: bool,
     /// The job whose exit has ended the node.
     last_exit: Option<(JobId, Ending)>,
-    observations: Rc<Observations>,
-    code: Arc<Code>,
-    /// The stall that the machine has.
-    stall: Option<ActiveStall>,
 }
 
 impl Server {
@@ -214,13 +220,7 @@ impl Server {
             tool_names: BTreeMap::new(),
             author_names: BTreeMap::new(),
             may_complete: own.may_complete(),
-            programs: BTreeSet::new(),
-            has_detached: false,
-            port: None,
-            is_stopping: false,
-            launched_at: Time::ZERO,
-            was_ready: false,
-            last_exit: None,
+            life: Life::default(),
             observations: Rc::clone(observations),
             code: Arc::clone(&system.code),
             stall: None,
@@ -271,7 +271,7 @@ impl Server {
                 if self.system.system.is_attached(role) =>
             {
                 self.jobs.author_names.insert(job, role.clone());
-                self.jobs.programs.insert(job);
+                self.jobs.life.programs.insert(job);
                 let (root, input) = (self.system.root_of(place), Vec::new());
                 self.spawn(
                     Job { id: job, kind: JobKind::Sidecar, root, arguments: words, input },
@@ -309,17 +309,18 @@ impl Server {
                     .subscribe(io.id(), &self.system.containers_beside(None));
             }
             Request::Launch { .. }
-                if self.jobs.is_stopping
+                if self.jobs.life.is_stopping
                     || self.jobs.observations.completed.borrow().contains(&io.id()) => {}
             Request::Launch { program, sidecar } => {
                 mark_start(&mut self.jobs.log.borrow_mut());
                 let words = (program.clone(), sidecar.clone());
                 self.jobs.observations.launches.borrow_mut().insert(io.id(), words);
                 self.machine.allow_lead(self.lead);
-                self.machine.scanner = scanner_of(&self.system.system.spec_of(io.id()).fatal_log);
-                self.jobs.launched_at = io.monotonic_now();
-                self.jobs.programs.insert(SERVER);
-                self.jobs.programs.extend(sidecar.as_ref().map(|_| SIDECAR));
+                self.machine.scanner =
+                    scanner_of(&self.system.system.spec_of(io.id()).monitoring.fatal_log);
+                self.jobs.life.launched_at = io.monotonic_now();
+                self.jobs.life.programs.insert(SERVER);
+                self.jobs.life.programs.extend(sidecar.as_ref().map(|_| SIDECAR));
                 let job = |id, kind, arguments| Job {
                     id,
                     kind,
@@ -332,7 +333,7 @@ impl Server {
                     self.spawn(job(SIDECAR, JobKind::Sidecar, sidecar), io);
                 }
             }
-            Request::Listens(port) => self.jobs.port = Some(port),
+            Request::Listens(port) => self.jobs.life.port = Some(port),
             Request::SyncFiles => self.machine.sync_files(io),
         }
     }
@@ -374,10 +375,10 @@ impl Jobs {
         }
     }
     fn stage(&self, io: &Io<Server>) -> LifeStage {
-        let is_new = io.monotonic_now() < self.launched_at + RECOVERY_TIME;
+        let is_new = io.monotonic_now() < self.life.launched_at + RECOVERY_TIME;
         LifeStage {
-            was_ready: self.was_ready,
-            was_recovering: io.incarnation() > 0 && (is_new || !self.was_ready),
+            was_ready: self.life.was_ready,
+            was_recovering: io.incarnation() > 0 && (is_new || !self.life.was_ready),
         }
     }
     /// Whether the end of a process is that of the node.
@@ -393,12 +394,12 @@ impl Jobs {
         } else if self.container.is_some() {
             return exit.is_first;
         }
-        self.has_detached |= exit.is_first;
-        let is_closed = match self.port {
+        self.life.has_detached |= exit.is_first;
+        let is_closed = match self.life.port {
             Some(port) => !exit.open_ports.contains(&port),
             None => has_failed && exit.open_ports.is_empty(),
         };
-        exit.is_last || (exit.is_first && has_failed) || (self.has_detached && is_closed)
+        exit.is_last || (exit.is_first && has_failed) || (self.life.has_detached && is_closed)
     }
 }
 
@@ -411,20 +412,20 @@ impl Program<Server> for Jobs {
                 Output::File(FileEffect::Operations(_)) => {
                     self.observations.traffic.borrow_mut().note_effect(self.node);
                 }
-                Output::Exited(exit) if self.programs.contains(&exit.job) => {
+                Output::Exited(exit) if self.life.programs.contains(&exit.job) => {
                     if self.ends_node(exit) {
-                        self.last_exit.get_or_insert((exit.job, exit.ending));
+                        self.life.last_exit.get_or_insert((exit.job, exit.ending));
                     }
                     if exit.is_last {
-                        self.programs.remove(&exit.job);
+                        self.life.programs.remove(&exit.job);
                     }
                 }
                 _ => {}
             }
         }
-        let own = match self.is_stopping {
-            true => self.programs.is_empty().then_some(Ending::Status(0)),
-            false => self.last_exit.map(|(_, ending)| ending),
+        let own = match self.life.is_stopping {
+            true => self.life.programs.is_empty().then_some(Ending::Status(0)),
+            false => self.life.last_exit.map(|(_, ending)| ending),
         };
         step.ending.or(own)
     }
@@ -442,7 +443,7 @@ impl Program<Server> for Jobs {
                 }
             }
             Output::Exited(JobExit { job, ending, is_first, is_last, .. }) => {
-                if is_first && !self.is_stopping {
+                if is_first && !self.life.is_stopping {
                     self.report_service_exit(job, ending, io);
                 }
                 if is_last {
@@ -491,7 +492,7 @@ impl Program<Server> for Jobs {
     /// A failing service often reports to an outside host, so the harness decides about such an exit.
     fn doubts_failure(&mut self, feature: &str, io: &Io<Server>) -> bool {
         let is_left_to_harness =
-            feature.ends_with("outside of the nodes") && self.last_exit.is_some();
+            feature.ends_with("outside of the nodes") && self.life.last_exit.is_some();
         if is_left_to_harness {
             self.observations.missed_hosts.borrow_mut().insert(io.id(), feature.to_owned());
         }
@@ -528,7 +529,7 @@ impl Program<Server> for Jobs {
 
     fn note_error_exit(&mut self, exit: ErrorExit, io: &mut Io<Server>) {
         // At other times, the harness gets a message if the first process fails.
-        if exit.role != ProcessRole::Main || self.is_stopping {
+        if exit.role != ProcessRole::Main || self.life.is_stopping {
             self.observations.error_exits.borrow_mut().push((io.id(), self.stage(io), exit));
         }
     }
@@ -536,7 +537,7 @@ impl Program<Server> for Jobs {
     fn fail(&mut self, _: RemotePanic, crash: Option<Defect>, io: &mut Io<Server>) {
         let exit = (self.stage(io), crash.map(with_abort_message));
         self.observations.exits.borrow_mut().insert(io.id(), exit);
-        if let Some((job, ending)) = self.last_exit {
+        if let Some((job, ending)) = self.life.last_exit {
             io.send(self.operator, Message::Exited { is_sidecar: job == SIDECAR, ending });
         }
     }
@@ -556,7 +557,7 @@ impl Node for Server {
     const CONTAINS_ESCAPES: bool = true;
 
     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
-        self.jobs.was_ready |= self.status.is_ready;
+        self.jobs.life.was_ready |= self.status.is_ready;
         self.machine.set_stopped_nodes(&self.jobs.observations.stopped.borrow());
         match event {
             Event::Message { from, body: Message::Link(message) } => {
@@ -570,7 +571,7 @@ impl Node for Server {
             }
             Event::Timer(timer) => self.machine.fire(timer, &mut self.jobs, io),
             Event::Stop => {
-                self.jobs.is_stopping = true;
+                self.jobs.life.is_stopping = true;
                 self.machine.stop(&mut self.jobs, io);
             }
             _ => {}

@@ -89,7 +89,7 @@ impl Sources for UsedFiles {
     fn is_fatal_line(&self, service: Option<&str>, line: &str) -> bool {
         let mut roles =
             self.0.roles.iter().filter(|role| service.is_none_or(|it| it == role.name)).peekable();
-        roles.peek().is_some() && roles.all(|role| role.spec.fatal_log.matches(line))
+        roles.peek().is_some() && roles.all(|role| role.spec.monitoring.fatal_log.matches(line))
     }
 
     fn find_passwords(&self, folder: &Path, scripts: &[PathBuf]) -> Vec<PathBuf> {

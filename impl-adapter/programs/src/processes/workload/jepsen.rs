@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 
 fn kind_of(system: &Topology) -> Kind {
-    system.workload.expect("`mismatch` refuses a target file without a workload")
+    system.load.workload.expect("`mismatch` refuses a target file without a workload")
 }
 
 /// A write of the workload that changes only this key, and the read that shows it, if there is one. They stand in for
@@ -26,8 +26,8 @@ pub(in crate::processes) fn own_requests(
     key: u64,
     value: i64,
 ) -> Option<(Op, Option<Op>)> {
-    system.client.command()?;
-    let write = match system.workload? {
+    system.clients.kind.command()?;
+    let write = match system.load.workload? {
         Kind::ListAppend => Op::Txn(vec![Access::Append(key, value)]),
         Kind::RwRegister | Kind::LongFork => Op::Txn(vec![Access::Write(key, value)]),
         Kind::Set => Op::Insert(key, value),
@@ -51,7 +51,7 @@ impl Workload for AnyWorkload {
     });
 
     fn mismatch(system: &Topology) -> Option<&'static str> {
-        system.workload.is_none().then(|| {
+        system.load.workload.is_none().then(|| {
             PutGet::mismatch(system).unwrap_or("the target file has no `workload`; use `PutGet`")
         })
     }
@@ -77,7 +77,7 @@ impl Workload for AnyWorkload {
     }
 
     fn set_up_requests(system: &Topology, key: u64) -> Vec<SetUpRequest> {
-        match (kind_of(system), system.client.command()) {
+        match (kind_of(system), system.clients.kind.command()) {
             // The client of a broker may know nothing but queues.
             (Kind::Queue, Some(_)) => vec![
                 (ClientOp::BuiltIn(Op::Enqueue(key, 1)), "write"),
@@ -97,7 +97,7 @@ impl Workload for AnyWorkload {
 
     fn add_checker(system: &Topology, check: Check<External<Self>>) -> Check<External<Self>> {
         let kind = kind_of(system);
-        match (system.promise, kind) {
+        match (system.claims.promise, kind) {
             (Promise::Recovers, _) => check,
             (Promise::Eventual, _) => check.eventually_consistent(),
             (Promise::Isolated { isolation, keeps_writes }, _) => {
@@ -116,7 +116,7 @@ impl Workload for AnyWorkload {
 
     fn lag_tolerant_property(system: &Topology) -> Option<PromisedProperty<Self>> {
         let kind = kind_of(system);
-        if system.promise != Promise::KeepsWrites || kind.has_transactions() {
+        if system.claims.promise != Promise::KeepsWrites || kind.has_transactions() {
             return lag_tolerant_model_property(system);
         }
         let mut property = KeepsInvariants::new(kind);

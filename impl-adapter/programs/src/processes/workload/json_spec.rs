@@ -66,7 +66,7 @@ impl<S: JsonSpec> Workload for S {
     }
 
     fn add_checker(system: &Topology, check: Check<External<S>>) -> Check<External<S>> {
-        add_model_checker(system.promise, check)
+        add_model_checker(system.claims.promise, check)
     }
 
     fn to_request(op: &S::Op) -> ClientOp {

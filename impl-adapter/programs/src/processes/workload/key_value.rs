@@ -18,13 +18,13 @@ impl Workload for PutGet {
         Some(|answer| json!(answer.0.map(u64::cast_signed)));
 
     fn mismatch(system: &Topology) -> Option<&'static str> {
-        if system.has_deletes {
+        if system.load.has_deletes {
             Some("the workload put-get-delete needs `System::simulate`, or `PutGetDelete`")
-        } else if system.has_streams {
+        } else if system.load.has_streams {
             Some("the workload stream needs `System::simulate`, or `Stream`")
-        } else if system.workload.is_some() {
+        } else if system.load.workload.is_some() {
             Some("a system with a `workload` needs `System::workload_check`")
-        } else if system.operations.is_some() {
+        } else if system.load.operations.is_some() {
             Some("a system with `operations` needs `System::simulate`, or a `JsonSpec`")
         } else {
             None
@@ -59,7 +59,7 @@ impl Workload for PutGet {
     }
 
     fn add_checker(system: &Topology, check: Check<External<Self>>) -> Check<External<Self>> {
-        add_model_checker(system.promise, check)
+        add_model_checker(system.claims.promise, check)
     }
 
     fn to_request(op: &kv::Op) -> ClientOp {
@@ -85,7 +85,7 @@ impl Workload for PutGetDelete {
     const TO_RESULT: Option<fn(&Answer) -> Value> = PutGet::TO_RESULT;
 
     fn mismatch(system: &Topology) -> Option<&'static str> {
-        (!system.has_deletes)
+        (!system.load.has_deletes)
             .then_some("`PutGetDelete` needs `workload = \"put-get-delete\"` in the target file")
     }
 
@@ -116,7 +116,7 @@ impl Workload for PutGetDelete {
     }
 
     fn add_checker(system: &Topology, check: Check<External<Self>>) -> Check<External<Self>> {
-        add_model_checker(system.promise, check)
+        add_model_checker(system.claims.promise, check)
     }
 
     fn to_request(op: &kv_delete::Op) -> ClientOp {

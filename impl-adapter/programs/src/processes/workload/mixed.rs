@@ -49,7 +49,7 @@ impl<const DELETES: bool> Workload for WithCounters<DELETES> {
     }
 
     fn add_checker(system: &Topology, check: Check<External<Self>>) -> Check<External<Self>> {
-        add_model_checker(system.promise, check)
+        add_model_checker(system.claims.promise, check)
     }
 
     fn to_request(op: &Self::Op) -> ClientOp {

@@ -13,11 +13,12 @@ impl Workload for OwnOperations {
     const TO_RESULT: Option<fn(&Value) -> Value> = Some(Value::clone);
 
     fn mismatch(system: &Topology) -> Option<&'static str> {
-        system.operations.is_none().then_some("the target file has no `operations`")
+        system.load.operations.is_none().then_some("the target file has no `operations`")
     }
 
     fn generate_for(system: &Topology, draws: &mut Draws, unique: u64) -> OwnOp {
-        let op = system.operations.as_ref().and_then(|patterns| patterns.generate(draws, unique));
+        let op =
+            system.load.operations.as_ref().and_then(|patterns| patterns.generate(draws, unique));
         op.unwrap_or_else(|| Self::probe(unique))
     }
 
@@ -26,16 +27,16 @@ impl Workload for OwnOperations {
     }
 
     fn probe_for(system: &Topology, unique: u64) -> OwnOp {
-        let probe = system.operations.as_ref().and_then(|patterns| patterns.probe(unique));
+        let probe = system.load.operations.as_ref().and_then(|patterns| patterns.probe(unique));
         probe.unwrap_or_else(|| Self::probe(unique))
     }
 
     fn write_again_for(system: &Topology, op: &OwnOp, unique: u64) -> Vec<OwnOp> {
-        Vec::from_iter(system.operations.as_ref().and_then(|it| it.write_again(op, unique)))
+        Vec::from_iter(system.load.operations.as_ref().and_then(|it| it.write_again(op, unique)))
     }
 
     fn final_reads(system: &Topology, _: &[OwnOp]) -> Vec<OwnOp> {
-        system.operations.iter().flat_map(Patterns::reads).collect()
+        system.load.operations.iter().flat_map(Patterns::reads).collect()
     }
 
     /// There is no write, because the judge would not know of it.
@@ -49,7 +50,7 @@ impl Workload for OwnOperations {
 
     /// The only checker is the `judge`, which any workload can have.
     fn add_checker(system: &Topology, check: Check<External<Self>>) -> Check<External<Self>> {
-        super::add_model_checker(system.promise, check)
+        super::add_model_checker(system.claims.promise, check)
     }
 
     fn to_request(op: &OwnOp) -> ClientOp {

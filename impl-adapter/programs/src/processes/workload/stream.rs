@@ -26,7 +26,8 @@ impl Workload for Stream {
     const TO_RESULT: Option<fn(&Answer) -> Value> = Some(to_result);
 
     fn mismatch(system: &Topology) -> Option<&'static str> {
-        (!system.has_streams).then_some("`Stream` needs `workload = \"stream\"` in the target file")
+        (!system.load.has_streams)
+            .then_some("`Stream` needs `workload = \"stream\"` in the target file")
     }
 
     fn generate_for(_: &Topology, draws: &mut Draws, unique: u64) -> Op {
@@ -48,7 +49,7 @@ impl Workload for Stream {
     fn set_up_requests(system: &Topology, key: u64) -> Vec<SetUpRequest> {
         let poll = |key| (ClientOp::Stream(Op::Poll(key)), "poll");
         let send = (ClientOp::Stream(Op::Send(key, 1)), "send");
-        match system.client {
+        match system.clients.kind {
             // These polls create the consumers, and wait for their elections. All keys share the files of one stream,
             // which would never become empty after a send.
             ClientKind::Nats(_) if key == FIRST_OWN_KEY => {
@@ -63,7 +64,7 @@ impl Workload for Stream {
     }
 
     fn add_checker(system: &Topology, check: Check<External<Self>>) -> Check<External<Self>> {
-        match system.promise {
+        match system.claims.promise {
             Promise::Delivers(delivery) => check.delivers(delivery),
             _ => check,
         }

@@ -161,7 +161,9 @@ impl Topology {
         let mut names = Vec::new();
         for role in self.named_roles().iter().filter(|role| !role.is_job()) {
             let mut ports = role.spec.container().into_iter().flat_map(|it| &it.endpoint.published);
-            if ports.any(|port| !port.is_udp) && !role.spec.has_port() && role.spec.ready.is_none()
+            if ports.any(|port| !port.is_udp)
+                && !role.spec.has_port()
+                && role.spec.monitoring.ready.is_none()
             {
                 names.push(role.name.as_str());
             }

@@ -85,11 +85,13 @@ fn meaning_of(path: &Path, known: &[(&str, &str)]) -> String {
     let mut lines: Vec<String> = keys.map(str::to_owned).collect();
     for spec in Topology::read(path, known, &NoTools).expect("it is valid").specs() {
         let value = |name: &str| {
-            let quoted = spec.quoted_member.as_ref().filter(|_| name == QUOTED_MEMBERS);
-            let member = quoted.or(spec.member.as_ref()).filter(|_| name.ends_with("members"));
+            let quoted = spec.replication.quoted_member.as_ref().filter(|_| name == QUOTED_MEMBERS);
+            let member =
+                quoted.or(spec.replication.member.as_ref()).filter(|_| name.ends_with("members"));
             member.map_or_else(|| format!("{{{name}}}"), Template::text)
         };
-        let texts = spec.commands().chain(spec.files.iter().map(|(_, content)| content));
+        let texts =
+            spec.commands().chain(spec.preparation.files.iter().map(|(_, content)| content));
         let mut texts = Vec::from_iter(texts.map(|text| text.fill(&Values(&value), None)));
         texts
             .iter_mut()

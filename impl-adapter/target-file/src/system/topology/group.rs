@@ -50,7 +50,7 @@ impl GroupQueries {
 impl Group {
     /// The queries about this group for one of its nodes.
     pub fn queries<'a>(&self, spec: &'a NodeSpec) -> &'a GroupQueries {
-        spec.group_queries.get(&self.name).unwrap_or(&spec.queries)
+        spec.replication.group_queries.get(&self.name).unwrap_or(&spec.replication.queries)
     }
 
     /// The words that name it in a message, after a space; nothing if it has no name.

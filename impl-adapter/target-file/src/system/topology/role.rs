@@ -2,7 +2,9 @@
 
 use super::GroupQueries;
 use crate::search_path::find_program;
-use crate::system::{Actions, ClientKind, FactPatterns, NodeSource, RestartPolicy, is_probe};
+use crate::system::{
+    Actions, ClientKind, FactPatterns, NodeSource, RestartPolicy, SearchPath, is_probe,
+};
 use crate::template::Template;
 use schism::NodeId;
 use std::collections::BTreeMap;
@@ -64,32 +66,52 @@ pub struct NodeSpec {
     pub stop_signal: Option<i32>,
     /// The time from the stop signal to `SIGKILL`, if it is not the usual one.
     pub stop_timeout: Option<std::time::Duration>,
-    pub fatal_log: crate::system::fatal_log::FatalLog,
-    pub prepare: Option<Template>,
+    pub monitoring: Monitoring,
+    pub preparation: Preparation,
+    /// The port for clients, if it is fixed.
+    pub port: Option<u16>,
+    /// The names of further ports at which nodes reach each other.
+    pub named_ports: Vec<String>,
+    pub path: SearchPath,
+    pub client: ClientKind,
+    /// The command of the system's judge, whose files are looked up like those of the other commands.
+    pub judge: Option<Template>,
+    pub replication: Replication,
+    pub backup: Option<BackupCommands>,
+    pub facts: FactPatterns,
+    /// Whether the facts of the nodes say which of them leads.
+    pub has_role_facts: bool,
+    pub actions: Actions,
+    pub source: NodeSource,
+}
+
+/// The files of a new node, and the command that forms the cluster.
+#[derive(Debug)]
+pub struct Preparation {
+    pub command: Option<Template>,
     /// Whether `prepare` runs only once, and all nodes get a copy of its result.
-    pub prepares_once: bool,
+    pub runs_once: bool,
     /// The path and the content of each file that a new node or version gets.
     pub files: Vec<(String, Template)>,
     /// Forms the cluster, once all nodes listen.
     pub setup: Option<Template>,
+}
+
+/// How Schism finds out whether a node works.
+#[derive(Debug)]
+pub struct Monitoring {
+    pub fatal_log: crate::system::fatal_log::FatalLog,
     pub ready: Option<Template>,
     /// Must succeed in the set-up, and after all faults.
     pub health: Option<Template>,
     pub health_timing: Option<crate::system::HealthTiming>,
     /// The URL of a node's Prometheus metrics.
     pub metrics: Option<Template>,
-    /// The port for clients, if it is fixed.
-    pub port: Option<u16>,
-    /// The names of further ports at which nodes reach each other.
-    pub named_ports: Vec<String>,
-    /// Folders that are searched for programs besides those of `PATH`.
-    pub path: Option<String>,
-    /// The part of `path` that is searched before `PATH`.
-    pub first_path: Option<String>,
-    pub client: ClientKind,
-    /// The command of the system's judge, whose files are looked up like those of the other commands.
-    pub judge: Option<Template>,
+}
 
+/// How a node joins its replication groups, reports on them, and changes its leader.
+#[derive(Debug)]
+pub struct Replication {
     /// The node's entry in the member list of its group.
     pub member: Option<Template>,
     /// The text of `member` with its quotes, if a shell would remove them.
@@ -99,12 +121,6 @@ pub struct NodeSpec {
     /// The queries about its further groups, by name.
     pub group_queries: BTreeMap<String, GroupQueries>,
     pub failover: Option<Failover>,
-    pub backup: Option<BackupCommands>,
-    pub facts: FactPatterns,
-    /// Whether the facts of the nodes say which of them leads.
-    pub has_role_facts: bool,
-    pub actions: Actions,
-    pub source: NodeSource,
 }
 
 /// The commands with which an operator replaces a leader that is down.
@@ -136,7 +152,7 @@ impl NodeSpec {
 
     /// Whether such a node can lead the group of its role.
     pub fn has_leader(&self) -> bool {
-        self.failover.is_some() || self.elects_leaders()
+        self.replication.failover.is_some() || self.elects_leaders()
     }
 
     /// Whether the nodes elect their leaders and report them.
@@ -145,7 +161,8 @@ impl NodeSpec {
     }
 
     pub fn can_ask_for_leader(&self) -> bool {
-        self.queries.leads.is_some() || (self.failover.is_none() && self.client.knows_leader())
+        self.replication.queries.leads.is_some()
+            || (self.replication.failover.is_none() && self.client.knows_leader())
     }
 
     /// Whether it is known which leader the node follows. The command `leads` only finds the leader.
@@ -153,27 +170,27 @@ impl NodeSpec {
         match self.has_role_facts {
             true => self.has_follower_facts(),
             false => {
-                self.failover.is_some()
-                    || (self.queries.leads.is_none() && self.client.knows_leader())
+                self.replication.failover.is_some()
+                    || (self.replication.queries.leads.is_none() && self.client.knows_leader())
             }
         }
     }
 
     /// The file of the program that nodes run, if it is known before they do.
     pub fn program_file(&self) -> Option<PathBuf> {
-        find_program(self.start.program(), &self.program_path())
+        find_program(self.start.program(), &self.path.variable())
     }
 
     /// All commands that run with its variables and its `path`.
     pub fn commands(&self) -> impl Iterator<Item = &Template> {
-        let failover = self.failover.as_ref();
+        let failover = self.replication.failover.as_ref();
         let commands = [
             Some(&self.start),
             self.sidecar.as_ref(),
-            self.setup.as_ref(),
-            self.ready.as_ref(),
-            self.health.as_ref(),
-            self.prepare.as_ref(),
+            self.preparation.setup.as_ref(),
+            self.monitoring.ready.as_ref(),
+            self.monitoring.health.as_ref(),
+            self.preparation.command.as_ref(),
             self.client.command(),
             self.judge.as_ref(),
             failover.map(|failover| &failover.promote),
@@ -184,9 +201,9 @@ impl NodeSpec {
             self.backup.as_ref().map(|backup| &backup.restore),
         ];
         let commands = commands.into_iter().flatten().chain(
-            [&self.queries]
+            [&self.replication.queries]
                 .into_iter()
-                .chain(self.group_queries.values())
+                .chain(self.replication.group_queries.values())
                 .flat_map(GroupQueries::commands),
         );
         let commands = commands.filter(|it| !is_probe(it.program()));
@@ -195,12 +212,15 @@ impl NodeSpec {
 
     /// Whether a node may leave its `port` closed: a Compose file only publishes or exposes it, and no client needs it.
     pub fn has_optional_port(&self) -> bool {
-        self.source.keys.is_port_from_compose && self.ready.is_none() && !self.has_client()
+        self.source.keys.is_port_from_compose
+            && self.monitoring.ready.is_none()
+            && !self.has_client()
     }
 
     /// Whether a node is expected to listen at `{port}`. A worker need not.
     pub fn has_port(&self) -> bool {
-        let mut texts = self.files.iter().map(|(_, content)| content).chain([&self.start]);
+        let mut texts =
+            self.preparation.files.iter().map(|(_, content)| content).chain([&self.start]);
         self.has_client() || self.port.is_some() || texts.any(|text| text.mentions("port"))
     }
 }

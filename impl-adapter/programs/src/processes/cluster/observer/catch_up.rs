@@ -55,7 +55,7 @@ impl Observer {
     /// Whether this node gets the write within a client's timeout, or refuses reads by design.
     async fn gets_marker(&self, marker: &Marker, refused_since: &mut Option<Instant>) -> bool {
         let ((read, expected), deadline) = (marker, Instant::now() + self.timeout);
-        let may_refuse = self.system.requests_go_to_leader;
+        let may_refuse = self.system.clients.requests_go_to_leader;
         while Instant::now() < deadline {
             let reply = self.request(self.node, read.clone()).await;
             if let Outcome::Ok(answer) = &reply.outcome {
@@ -71,7 +71,7 @@ impl Observer {
                 Some(false) if is_refusal => return true,
                 None if is_refusal && may_refuse => {
                     let time = refused_since.get_or_insert_with(Instant::now).elapsed();
-                    if time >= self.system.start_timeout / READY_PARTS {
+                    if time >= self.system.times.start_timeout / READY_PARTS {
                         return !*self.followers_serve_reads.get_or_init(|| false);
                     }
                     pause = pause.max(time / REFUSAL_PARTS);

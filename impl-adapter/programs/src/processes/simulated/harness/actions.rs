@@ -60,7 +60,7 @@ impl SystemHarness {
     pub(super) fn watch_abort(&self, run: &ServerRun<'_, '_>) {
         let state = &mut *self.state.borrow_mut();
         let has_action = state.actions.iter().any(|it| !it.open.is_empty());
-        if run.is_aborted() && has_action && !std::mem::replace(&mut state.knows_abort, true) {
+        if run.is_aborted() && has_action && !std::mem::replace(&mut state.known.is_aborted, true) {
             state.order(Order::UndoAll);
         }
     }

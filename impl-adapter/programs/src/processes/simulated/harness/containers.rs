@@ -21,7 +21,7 @@ impl SystemHarness {
         let is_launched = |node: &NodeId| {
             let is_launch = |it: &Transit| matches!(it, Transit::To(to, _, Message::Request(Request::Launch { .. }, _)) if to == node);
             observations.launches.borrow().contains_key(node)
-                || state.transits.iter().any(|(_, transit)| is_launch(transit))
+                || state.operator.transits.iter().any(|(_, transit)| is_launch(transit))
         };
         let is_stopped = |node: &NodeId| {
             let spec = self.system.system.spec_of(*node);
@@ -33,7 +33,10 @@ impl SystemHarness {
         let stopped: Vec<u8> = self.nodes().filter(is_stopped).map(|node| node.0 as u8).collect();
         if *observations.stopped.borrow() != stopped {
             observations.stopped.replace(stopped.clone());
-            state.inputs.push(Input::Conditions(Conditions { stopped, ..Conditions::default() }));
+            state
+                .operator
+                .inputs
+                .push(Input::Conditions(Conditions { stopped, ..Conditions::default() }));
         }
     }
 
@@ -61,7 +64,7 @@ impl SystemHarness {
         }
         let mut trial = SystemHarness::new(Arc::clone(&self.system), &Schedule::new(nodes));
         let mut schedule = trial.header.clone();
-        schedule.timing.linger = self.system.system.start_timeout;
+        schedule.timing.linger = self.system.system.times.start_timeout;
         trial.execute(&schedule);
         let found = trial.observations.completed.take();
         known.extend((!is_cancelled()).then(|| (nodes, found.clone())));

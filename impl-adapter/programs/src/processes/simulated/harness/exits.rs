@@ -35,7 +35,7 @@ fn status_of(ending: Ending) -> Option<ExitStatus> {
 impl SystemHarness {
     /// The time since the start of the set-up.
     pub(super) fn uptime(&self, run: &ServerRun<'_, '_>) -> Duration {
-        run.now().since(Time::ZERO) + self.state.borrow().offset
+        run.now().since(Time::ZERO) + self.state.borrow().operator.offset
     }
 
     /// Whether a fault has left files that can make a node exit, or crash like this. Its machine has judged the disk
@@ -246,7 +246,7 @@ impl SystemHarness {
         let missed = missed_host.map(|host| {
             format!("{name} failed right after it asked for {host}, which is not simulated.")
         });
-        let has_faults = self.state.borrow().faults > 0;
+        let has_faults = self.state.borrow().known.faults > 0;
         match missed {
             Some(missed) if !has_faults => self.give_up(run, &format!("{missed} {text}")),
             _ if exit.is_in_set_up => self.blame_programs(run, &text),

@@ -61,7 +61,7 @@ impl SystemHarness {
         for id in self.nodes() {
             if let Some(now) = run.leadership(id)
                 && self.system.system.spec_of(id).has_role_facts
-                && state.leaderships.insert(id, now) != Some(now)
+                && state.known.leaderships.insert(id, now) != Some(now)
             {
                 let leader = now.leader.map(|leader| leader.0);
                 state.order(Order::Leadership { node: id.0, leader, term: now.term });
@@ -92,7 +92,7 @@ impl SystemHarness {
     /// Gives the members of a settled cluster the time to settle once more, to agree on who belongs to it.
     pub(super) fn await_agreement(&self, run: &mut ServerRun<'_, '_>) {
         let is_settled = matches!(self.state.borrow().end, Some(End::Settled { .. }));
-        if self.system.system.membership.is_none() || !is_settled || !run.reports_beliefs() {
+        if self.system.system.claims.membership.is_none() || !is_settled || !run.reports_beliefs() {
             return;
         }
         let (mut group, mut known) = (Group::new(self.header.nodes), 0);

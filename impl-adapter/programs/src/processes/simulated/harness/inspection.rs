@@ -62,7 +62,7 @@ impl SystemHarness {
 
     /// Takes the results of the command from the messages to the operator. The exit of a program ends no run now.
     fn take_results(&self, results: &mut BTreeMap<NodeId, Printed>) {
-        self.state.borrow_mut().transits.retain(|(_, transit)| match transit {
+        self.state.borrow_mut().operator.transits.retain(|(_, transit)| match transit {
             Transit::From(node, Message::Ended(JOB, printed)) => {
                 results.insert(*node, printed.clone());
                 false
@@ -88,7 +88,11 @@ impl SystemHarness {
                 return results;
             }
             let state = self.state.borrow();
-            let wait = state.transits.front().map(|(at, _)| at.since(run.now() + state.offset));
+            let wait = state
+                .operator
+                .transits
+                .front()
+                .map(|(at, _)| at.since(run.now() + state.operator.offset));
             drop(state);
             run.wait_without_operator(wait.map_or(deadline, |wait| deadline.min(run.now() + wait)));
         }

@@ -58,7 +58,7 @@ impl SystemHarness {
             .as_ref()
             .is_some_and(|judge| judge.rejects((run.trace(), self.header.nodes), operations));
         let answer = Input::Message(encode(&ToOperator::Judged { is_rejected }));
-        self.state.borrow_mut().inputs.push(answer);
+        self.state.borrow_mut().operator.inputs.push(answer);
         run.wake_at(run.now());
     }
 

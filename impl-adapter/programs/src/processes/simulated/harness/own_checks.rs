@@ -35,14 +35,16 @@ pub(super) fn probe_tests(system: &Topology) -> Vec<ProbeTest> {
 
 /// Says what the health checks of a system without clients and tests leave unchecked.
 fn describe_smoke_test(system: &Topology, account: &mut Account) {
-    let unchecked =
-        system.named_roles().iter().filter(|role| !role.is_job() && role.spec.health.is_none());
+    let unchecked = system
+        .named_roles()
+        .iter()
+        .filter(|role| !role.is_job() && role.spec.monitoring.health.is_none());
     let names: Vec<&str> = unchecked.map(|role| &*role.name).collect();
     if !names.is_empty() {
         let text = format!("any check of {}, for lack of a health check", names.join(", "));
         account.leave_out(Topic::Role, "health", text);
     }
-    let has_checks = system.specs().any(|spec| spec.health.is_some());
+    let has_checks = system.specs().any(|spec| spec.monitoring.health.is_some());
     let reason = if has_checks { "only health checks ran" } else { "no client or test ran" };
     let text = format!(
         "all requests: {reason}. To add a test, write an executable tests/eventually_works that uses \
@@ -107,7 +109,7 @@ impl SystemHarness {
             run.wake_at(run.now() + self.test_limit());
         }
         if !inputs.is_empty() {
-            state.inputs.extend(inputs);
+            state.operator.inputs.extend(inputs);
             run.wake_at(run.now());
         }
     }
@@ -221,7 +223,7 @@ impl SystemHarness {
         }
         for test in &commands {
             let state = &mut *self.state.borrow_mut();
-            state.inputs.push(state.tests.rehearse(test));
+            state.operator.inputs.push(state.tests.rehearse(test));
         }
         let deadline = run.now() + REHEARSAL_MAX;
         self.update(run);
@@ -232,7 +234,7 @@ impl SystemHarness {
             run.wait(deadline);
         }
         let state = &mut *self.state.borrow_mut();
-        state.inputs.extend(state.tests.rehearsals.iter().copied().map(Input::Kill));
+        state.operator.inputs.extend(state.tests.rehearsals.iter().copied().map(Input::Kill));
     }
 
     /// Waits for the commands of the steps, and ends those that take too long. Returns the commands that end the run:
