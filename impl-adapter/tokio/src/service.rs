@@ -8,7 +8,6 @@ use crate::{Message, Setup, Timer, View};
 use schism::spec::Spec;
 use schism::verdict::Failure;
 use schism::{ClusterView, Event, Fact, Io, Node, NodeId, Role};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_core::node::{RemotePanic, Unreliable};
 use schism_core::warning::{Survey, SurveyScope, Warning, WarningKind};
 use schism_linux_kernel::{Boot, Input, Limits, Machine, Nanoseconds, Output, Step};
@@ -79,7 +78,7 @@ impl<S: Spec<Ret: DeserializeOwned>> Service<S> {
                 cause: None,
             },
             serves_clients: !setup.without_clients.contains(&id),
-            has_teardown: setup.is_crash_test && io.host.kernel.has(KernelBehaviour::Teardown),
+            has_teardown: setup.is_crash_test,
             _life: life,
             spec: PhantomData,
         };

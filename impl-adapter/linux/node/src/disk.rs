@@ -84,7 +84,7 @@ impl NodeDisk {
                 if let Some(Operation::FailedSync { .. }) = operations.last() {
                     self.faults.sync = None;
                     self.note_error(true, io);
-                } else if io.host.kernel.has(KernelBehaviour::NarrowExcuses) {
+                } else {
                     let is_healthy = self.faults == DiskFaults::default();
                     self.error.take_if(|error| is_healthy && error.deadline < io.monotonic_now());
                 }
@@ -118,9 +118,8 @@ impl NodeDisk {
     }
 
     /// The step of a disk error that can have caused an exit or this crash now.
-    pub(crate) fn excuse<N: Node>(&self, crash: Option<&Defect>, io: &Io<N>) -> Option<usize> {
-        let may_follow = crash.is_none_or(Defect::may_follow_disk_fault)
-            || !io.host.kernel.has(KernelBehaviour::NarrowExcuses);
+    pub(crate) fn excuse(&self, crash: Option<&Defect>) -> Option<usize> {
+        let may_follow = crash.is_none_or(Defect::may_follow_disk_fault);
         self.error.as_ref().filter(|_| may_follow).map(|error| error.step)
     }
 

@@ -6,7 +6,6 @@
 use crate::Timer;
 use crate::capture::to_ip_packet;
 use schism::{Io, Node, NodeId};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_core::fault::Segment;
 use schism_linux_kernel::{Input, Packet, SegmentKind};
 use schism_simulator::IpPacket;
@@ -183,11 +182,10 @@ impl Peers {
 }
 
 pub(crate) fn repeat_exits<N: Node<Message: From<Message>, Timer: From<Timer>>>(io: &mut Io<N>) {
-    let gives_up = io.host.kernel.has(KernelBehaviour::AbandonedOrphans);
     let connected = io.notes::<Connected>();
     connected.0.retain(|_, (_, repeats)| {
         *repeats += 1;
-        !gives_up || *repeats <= REPEATS_MAX
+        *repeats <= REPEATS_MAX
     });
     let unconfirmed = connected.0.clone();
     if !unconfirmed.is_empty() {

@@ -12,7 +12,6 @@ use crate::sightings::note_sightings;
 use crate::wake_up::WakeUp;
 use schism::time::Time;
 use schism::{Io, Node, NodeId, TimerId};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_core::fault::{HostFault, SupervisedExit};
 use schism_core::node::{LateStart, RemotePanic, Unreliable};
 use schism_core::warning::{Survey, SurveyScope, Warning, WarningKind, Weight};
@@ -203,9 +202,6 @@ impl Uptime {
     fn begin_life<N: Node>(boot: Boot, io: &mut Io<N>) -> Boot {
         let (reboots, now) = (io.host.reboots, io.monotonic_now().0.saturating_mul(1000));
         let boot = Boot { reboots, version: Some(io.host.kernel.to_byte()), ..boot };
-        if !io.host.kernel.has(KernelBehaviour::Reboots) {
-            return boot;
-        }
         let own = io.notes::<Uptime>();
         if std::mem::replace(&mut own.reboots, reboots) != reboots {
             own.rebooted_at = Some(now);
@@ -274,9 +270,7 @@ impl NodeMachine {
         }
         io.host.is_simulated = true;
         io.host.address = Some(address_of(id.0 as u8));
-        if io.host.kernel.has(KernelBehaviour::Facts) || io.host.has_role_facts {
-            boot.environment.insert(0, (FACTS_VARIABLE.to_owned(), FACT_FILE.to_owned()));
-        }
+        boot.environment.insert(0, (FACTS_VARIABLE.to_owned(), FACT_FILE.to_owned()));
         let nodes = 1..=io.peers().len() as u8 + 1;
         let mut usual: Vec<(String, u8)> = nodes.map(|node| (format!("n{node}"), node)).collect();
         if boot.container.is_some() {
@@ -450,7 +444,7 @@ impl NodeMachine {
         let exits: Vec<Output> = step.outputs.extract_if(.., is_exit).collect();
         self.handle_outputs(step.outputs, message, program, io);
         self.disk.end_event(due);
-        let excuse = self.disk.excuse(crash.as_ref(), io).filter(|_| program.accepts_excuse());
+        let excuse = self.disk.excuse(crash.as_ref()).filter(|_| program.accepts_excuse());
         let is_excused = excuse.is_some();
         let may_crash = is_excused || self.faults.excuses_exit(io.monotonic_now());
         let is_expected = may_crash || io.host.survives_task_panics || self.is_shutting_down();

@@ -26,7 +26,6 @@ use super::scheduling::priority_bound;
 use super::{CallResult, Interruption, Kernel, assertions, emit, fail};
 use crate::Output;
 use libc::*;
-use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Pointer, guest};
 
 /// Expands to a `match` that passes each call to its handler, or else to the next table. A row
@@ -57,18 +56,7 @@ impl Kernel {
         if !matches!(call.number, SYS_unlink | SYS_unlinkat) {
             self.verify_last_status();
         }
-        // Programs take another path with these calls, so failures of the first version need them to be missing.
-        match call.number {
-            SYS_openat2 if !self.boot.has(KernelBehaviour::SpliceAndOpenat2) => {
-                self.hide("`openat2`", ENOSYS)
-            }
-            SYS_splice | SYS_tee | SYS_vmsplice
-                if !self.boot.has(KernelBehaviour::SpliceAndOpenat2) =>
-            {
-                self.hide("`splice`", EINVAL)
-            }
-            _ => time_call(self, call),
-        }
+        time_call(self, call)
     }
 
     pub(super) fn log_call(&mut self, thread: Id, call: &Call, result: &CallResult<u64>) {

@@ -10,7 +10,6 @@ use Rule::{
     AtLeast, AtMost, Exclusive, Flags, MaskSize, NoNull, Offset, Opened, SetSize, TransferFlags,
 };
 use libc::*;
-use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::Errno;
 
 /// A condition for the argument with an index. A call that breaks it fails with `EINVAL`, unless noted.
@@ -115,11 +114,7 @@ const fn rules(call: &Call) -> &'static [Rule] {
 }
 
 impl Kernel {
-    /// The first version of the kernel checked none of the rules.
     pub(super) fn check_arguments(&self, call: &Call) -> Result<(), Errno> {
-        if !self.boot.has(KernelBehaviour::ArgumentChecks) {
-            return Ok(());
-        }
         rules(call).iter().try_for_each(|rule| self.check_rule(*rule, &call.arguments))
     }
 

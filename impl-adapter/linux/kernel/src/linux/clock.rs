@@ -5,7 +5,6 @@ use super::threads::Wait;
 use super::{CallResult, Interruption, Kernel, MICROSECOND, NEVER, SECOND, fail, unsupported};
 use crate::{Clocks, Nanoseconds};
 use libc::EINVAL;
-use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Errno, Pointer, plain_struct};
 
 /// The monotonic clock at the start of a run.
@@ -143,9 +142,7 @@ impl Kernel {
 
     fn note_reading(&mut self) {
         self.clocks.now += READ_TIME;
-        if self.boot.has(KernelBehaviour::TimedLoops) {
-            self.pace_reading();
-        }
+        self.pace_reading();
     }
 
     /// clock_gettime(2).

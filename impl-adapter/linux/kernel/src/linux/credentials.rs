@@ -4,7 +4,6 @@
 
 use super::{CallResult, Kernel, fail};
 use libc::{EINVAL, EPERM};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Errno, Pointer};
 use schism_linux_types::User;
 use std::rc::Rc;
@@ -233,9 +232,9 @@ impl Kernel {
         &mut self.processes.current().settings.credentials
     }
 
-    /// Whether the running process sees service accounts as names of its own user; see `files/services.rs`.
+    /// Whether the running process sees service accounts as names of its own user; see `files/accounts.rs`.
     pub(super) fn has_service_accounts(&self) -> bool {
-        self.boot.has(KernelBehaviour::PackagedDaemons) && self.files.containers.current.is_none()
+        self.files.containers.current.is_none()
     }
 
     /// The user and the group of a process. 0 means the running one. One that has ended counts as that.

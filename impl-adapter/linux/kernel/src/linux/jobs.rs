@@ -6,7 +6,6 @@ use super::descriptors::{Body, OpenFlags};
 use super::processes::{Id, Process};
 use super::{Kernel, Random, emit};
 use crate::{Ending, Job, JobExit, JobId, JobKind, Output, Stream};
-use schism_base::kernel_version::KernelBehaviour;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -41,9 +40,7 @@ impl Kernel {
         let container = index.map(|index| self.files.containers.get(index));
         let directory = container.as_ref().map_or(schism_linux_types::FOLDER, |it| &it.directory);
         let directory = Path::new("/").join(directory);
-        if let JobKind::Test(seed) = job.kind
-            && self.boot.has(KernelBehaviour::DistinctStreams)
-        {
+        if let JobKind::Test(seed) = job.kind {
             self.processes.skip_ids(seed);
         }
         let is_server = job.kind == JobKind::Server;

@@ -8,7 +8,6 @@ use super::io::Device;
 use super::{CallResult, Kernel, fail, report_hidden, unsupported};
 pub(super) use crate::protocol::MEMORY_SIZE;
 use libc::{EINVAL, ENOMEM, PROT_EXEC, PROT_READ, PROT_WRITE};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Backing, Errno, PAGE, PROGRAM_AREA, Pages, Pointer};
 use std::fs::File;
 use std::os::fd::{AsFd, AsRawFd};
@@ -156,7 +155,7 @@ impl Kernel {
             is_shared,
             source: file.as_ref().map(|(_, source)| Rc::clone(source)),
             offset,
-            is_locked: flags.has(MapFlags::LOCKED) && self.boot.has(KernelBehaviour::MemoryLocks),
+            is_locked: flags.has(MapFlags::LOCKED),
             own_file: file.as_ref().filter(|_| is_own).map(|(file, _)| Rc::clone(file)),
             ..Region::zeros(pages, protection & PROTECTIONS)
         };
@@ -235,9 +234,9 @@ impl Kernel {
         Ok(())
     }
 
-    /// mlock(2) and `munlock`. They had no effect in the first version.
+    /// mlock(2) and `munlock`.
     pub(super) fn set_locked(&mut self, start: u64, length: u64, is_locked: bool) -> CallResult {
-        if !self.boot.has(KernelBehaviour::MemoryLocks) || length == 0 {
+        if length == 0 {
             return Ok(());
         }
         let first = start / PAGE * PAGE;
@@ -252,7 +251,6 @@ impl Kernel {
     pub(super) fn lock_all(&mut self, flags: i32) -> CallResult {
         let [present, future] = [libc::MCL_CURRENT, libc::MCL_FUTURE].map(|it| flags & it != 0);
         match (present, future) {
-            _ if !self.boot.has(KernelBehaviour::MemoryLocks) => {}
             (false, false) if flags != 0 => return fail(EINVAL),
             (false, true) => self.space.locks_new_regions = true,
             _ => self.space.lock_all(present, future),

@@ -3,7 +3,6 @@
 use super::{CallResult, Kernel, fail};
 use crate::ports::port_owner;
 use libc::{AF_INET, AF_INET6, AF_UNSPEC};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Errno, Pointer, from_bytes};
 use schism_linux_types::{GATEWAY, address_of, node_at};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -35,7 +34,7 @@ impl Kernel {
     /// Fails if a socket of IPv6 gets an address of IPv4. Linux allows that only for the peer of a datagram.
     pub(super) fn check_family(&self, family: i32, bytes: &[u8]) -> CallResult {
         let is_ipv4 = from_bytes(bytes) == Some(AF_INET as u16);
-        if family == AF_INET6 && is_ipv4 && self.boot.has(KernelBehaviour::ArgumentChecks) {
+        if family == AF_INET6 && is_ipv4 {
             return fail(if bytes.len() < 24 { libc::EINVAL } else { libc::EAFNOSUPPORT });
         }
         Ok(())

@@ -37,7 +37,6 @@ pub(super) struct Network {
     attempts: Option<BTreeMap<(IpAddr, u16), u32>>,
     ports_used: usize,
     has_growing_buffers: bool,
-    has_whole_first_writes: bool,
     has_quick_acknowledgements: bool,
 }
 
@@ -53,7 +52,6 @@ impl Network {
             // A late datagram for an earlier life should not find a new socket at its port.
             ports_used: boot.life as usize * 1_000,
             has_growing_buffers: boot.has(KernelBehaviour::GrowingBuffers),
-            has_whole_first_writes: boot.has(KernelBehaviour::WholeFirstWrites),
             has_quick_acknowledgements: boot.has(KernelBehaviour::QuickAcknowledgements),
         }
     }
@@ -72,7 +70,6 @@ impl Network {
         self.last_tag += 1;
         let mut connection = Connection::new(local, peer, self.last_tag, peer_tag);
         connection.may_start_small = self.has_growing_buffers;
-        connection.has_whole_first_write = self.has_whole_first_writes;
         connection.ack_policy = self.has_quick_acknowledgements.then(AckPolicy::default);
         if let Some(attempts) = &mut self.attempts {
             let server = if peer_tag == 0 { peer } else { local };
@@ -261,9 +258,7 @@ impl Kernel {
     fn begin_accepting(&mut self, packet: &Packet, header: Header) -> Option<()> {
         let listener = self.choose_socket(packet.from, packet.to, Socket::is_listening)?;
         let parent = self.descriptors.socket(listener).ok()?;
-        if matches!(&parent.state, SocketState::Listening(queue) if queue.len() > parent.backlog)
-            && self.boot.has(KernelBehaviour::Backlogs)
-        {
+        if matches!(&parent.state, SocketState::Listening(queue) if queue.len() > parent.backlog) {
             // The client repeats its request; see listen(2).
             return Some(());
         }

@@ -8,7 +8,6 @@ use super::tcp::{Keepalive, Settings, TIMEOUT_SECONDS_MAX, statistics};
 use super::{CallResult, Kernel, MILLISECOND, NEVER, SECOND, fail, report_hidden, unsupported};
 use crate::Nanoseconds;
 use libc::*;
-use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Errno, Pointer, from_bytes};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -168,7 +167,6 @@ impl Kernel {
         };
         let transport = if socket.is_stream() { IPPROTO_TCP } else { IPPROTO_UDP };
         match (socket.family, level) {
-            _ if !self.boot.has(KernelBehaviour::ArgumentChecks) => Ok(id),
             (_, SOL_SOCKET)
             | (AF_NETLINK, SOL_NETLINK)
             | (AF_INET | AF_INET6, IPPROTO_IP)

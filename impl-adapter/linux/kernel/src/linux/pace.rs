@@ -8,7 +8,6 @@
 use super::stepper::Steps;
 use super::{Kernel, MICROSECOND};
 use crate::Nanoseconds;
-use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::Trap;
 
 /// The number of readings before the first count. Each further count comes after twice as many.
@@ -98,8 +97,8 @@ impl Pace {
         self.streak.length = self.streak.length.saturating_add(1);
     }
 
-    /// `streaks` is the number of those that the machine has counted; `None` in a version that counts none.
-    fn note_reading(&mut self, streaks: Option<&mut u32>) {
+    /// `streaks` is the number of those that the machine has counted.
+    fn note_reading(&mut self, streaks: &mut u32) {
         self.readings = self.readings.wrapping_add(1);
         self.debt += self.streak.interval.unwrap_or(self.interval);
         if let Some(count) = &mut self.count {
@@ -112,26 +111,25 @@ impl Pace {
         }
     }
 
-    fn begin_count(&mut self, streaks: Option<&mut u32>) -> Option<Count> {
+    fn begin_count(&mut self, streaks: &mut u32) -> Option<Count> {
         let grow = |steps: u32| steps.min(STREAK_STEPS) * GROWTH;
-        let grown = if streaks.is_some() { grow(self.last_steps) } else { 0 };
+        let grown = grow(self.last_steps);
         let streak = &mut self.streak;
-        let (steps_max, is_of_streak) = match streaks {
-            _ if streak.interval.is_some() && streak.length < streak.next_count => return None,
-            _ if streak.interval.is_some() => {
-                streak.next_count = streak.length.saturating_mul(8);
-                (grow(streak.last_steps), true)
+        let (steps_max, is_of_streak) = if streak.interval.is_some() {
+            if streak.length < streak.next_count {
+                return None;
             }
-            Some(streaks) if streak.next_count == 0 && streak.length / STREAK_MIN > *streaks => {
-                *streaks += 1;
-                // The first result may come from one unusual round, so it is soon tested.
-                streak.next_count = streak.length.saturating_add(STREAK_MIN);
-                (STREAK_STEPS, true)
-            }
-            _ if self.readings >= READINGS_MIN && self.readings.is_power_of_two() => {
-                (self.readings.saturating_mul(STEPS_PER_READING).min(STEPS_MAX).max(grown), false)
-            }
-            _ => return None,
+            streak.next_count = streak.length.saturating_mul(8);
+            (grow(streak.last_steps), true)
+        } else if streak.next_count == 0 && streak.length / STREAK_MIN > *streaks {
+            *streaks += 1;
+            // The first result may come from one unusual round, so it is soon tested.
+            streak.next_count = streak.length.saturating_add(STREAK_MIN);
+            (STREAK_STEPS, true)
+        } else if self.readings >= READINGS_MIN && self.readings.is_power_of_two() {
+            (self.readings.saturating_mul(STEPS_PER_READING).min(STEPS_MAX).max(grown), false)
+        } else {
+            return None;
         };
         Some(Count { steps_max, is_of_streak, ..Count::default() })
     }
@@ -167,22 +165,14 @@ impl Kernel {
     /// Notes that the current thread has read a clock.
     pub(super) fn pace_reading(&mut self) {
         let thread = self.threads.current();
-        let has_streaks = self.boot.has(KernelBehaviour::TimedBenchmarks);
         let (place, pace) = (thread.context.registers.rsp, &mut thread.pace);
         pace.note_place(place);
         if !thread.timed_loop.is_growing() {
-            pace.note_reading(has_streaks.then_some(&mut self.counted_streaks));
+            pace.note_reading(&mut self.counted_streaks);
         }
         let has_time = pace.count.is_some() || pace.streak.interval.is_some() || pace.interval > 0;
-        if !has_time && self.boot.has(KernelBehaviour::SelfTimedLoops) {
+        if !has_time {
             self.begin_round();
-        }
-    }
-
-    /// The same for `rdtsc` and getrusage(2), which earlier versions did not take for clocks.
-    pub(super) fn pace_counter_reading(&mut self) {
-        if self.boot.has(KernelBehaviour::TimedBenchmarks) {
-            self.pace_reading();
         }
     }
 
@@ -192,9 +182,7 @@ impl Kernel {
         let pause =
             (thread.pace.debt >= PAUSE_MIN).then(|| std::mem::take(&mut thread.pace.debt))?;
         thread.sleep_until(self.clocks.now + pause);
-        if self.boot.has(KernelBehaviour::TimedBenchmarks) {
-            self.charge_cpu_time(pause);
-        }
+        self.charge_cpu_time(pause);
         Some(pause)
     }
 

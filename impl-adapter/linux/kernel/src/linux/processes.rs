@@ -17,7 +17,6 @@ use super::{CallResult, Interruption, Kernel, NEVER, Random, fail, unsupported};
 use crate::protocol::TOO_MANY_PROCESSES;
 use crate::{Ending, JobId, Nanoseconds, Output};
 use libc::{ECHILD, EINVAL, EPERM, ESRCH};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Errno, Host, Plain, Pointer};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -577,10 +576,7 @@ impl Kernel {
         self.hand_over_children(id);
         let change = match ending {
             Ending::Status(status) => Change::Exited(status),
-            Ending::Signal(signal)
-                if self.processes.current().settings.dumps_core(signal)
-                    && self.boot.has(KernelBehaviour::ResourceLimits) =>
-            {
+            Ending::Signal(signal) if self.processes.current().settings.dumps_core(signal) => {
                 Change::Dumped(signal)
             }
             Ending::Signal(signal) => Change::Killed(signal),

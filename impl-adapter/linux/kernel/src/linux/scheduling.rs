@@ -8,7 +8,6 @@ use super::threads::Thread;
 use super::{CallResult, Kernel, MICROSECOND, MILLISECOND, fail};
 use crate::Nanoseconds;
 use libc::{EINVAL, EPERM, ESRCH, SCHED_RESET_ON_FORK};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Errno, Plain, Pointer, plain_struct};
 
 const ALL_PROCESSORS: u64 = (1 << PROCESSORS) - 1;
@@ -76,11 +75,10 @@ pub(super) const fn priority_bound(policy: i32, bound: i32) -> CallResult<i32> {
 }
 
 impl Kernel {
-    /// The settings of a thread. 0 means the running one. The first version had them for each process.
+    /// The settings of a thread. 0 means the running one.
     fn scheduling(&mut self, id: Id) -> Result<&mut Scheduling, Errno> {
         let id = if id == 0 { self.threads.current().id } else { id };
         let process = self.threads.find(id).map_or(id, |thread| thread.process);
-        let id = if self.boot.has(KernelBehaviour::ThreadScheduling) { id } else { process };
         // The first thread of a process may have ended.
         let thread = self.threads.of(process).min_by_key(|thread| thread.id != id);
         Ok(&mut thread.ok_or(ESRCH)?.scheduling)
@@ -108,13 +106,8 @@ impl Kernel {
     /// getcpu(2). A thread runs on the first of its processors.
     pub(super) fn sys_getcpu(&mut self, processor: Pointer<u32>, node: Pointer<u32>) -> CallResult {
         let first = self.scheduling(0)?.processors.trailing_zeros();
-        if self.boot.has(KernelBehaviour::SelfTimedLoops) {
-            self.clocks.now += super::clock::READ_TIME;
-        }
-        self.memory.write_optional(
-            processor,
-            if self.boot.has(KernelBehaviour::ThreadScheduling) { first } else { 0 },
-        )?;
+        self.clocks.now += super::clock::READ_TIME;
+        self.memory.write_optional(processor, first)?;
         Ok(self.memory.write_optional(node, 0)?)
     }
 
@@ -132,7 +125,7 @@ impl Kernel {
         Ok(size_of::<u64>())
     }
 
-    /// sched_setaffinity(2). In the first version, it had an effect only for the first thread of a process.
+    /// sched_setaffinity(2).
     pub(super) fn sys_sched_setaffinity(
         &mut self,
         id: Id,
@@ -140,24 +133,16 @@ impl Kernel {
         set: Pointer<u8>,
     ) -> CallResult {
         let wanted = if size == 0 { 0 } else { self.memory.read(set)? };
-        let id = if id == 0 { self.threads.current().id } else { id };
-        let has_effect = self.boot.has(KernelBehaviour::ThreadScheduling)
-            || self.processes.all.contains_key(&id);
         let scheduling = self.scheduling(id)?;
         let processors @ 1.. = u64::from(wanted) & ALL_PROCESSORS else { return fail(EINVAL) };
-        if has_effect {
-            scheduling.processors = processors;
-        }
+        scheduling.processors = processors;
         Ok(())
     }
 
     /// sched_getparam(2).
     pub(super) fn sys_sched_getparam(&mut self, id: Id, result: Pointer<i32>) -> CallResult {
         let priority = self.scheduling(id)?.priority;
-        Ok(self.memory.write(
-            result,
-            if self.boot.has(KernelBehaviour::ThreadScheduling) { priority } else { 0 },
-        )?)
+        Ok(self.memory.write(result, priority)?)
     }
 
     /// sched_setparam(2).
@@ -294,7 +279,7 @@ impl Kernel {
         Ok(())
     }
 
-    /// membarrier(2). A barrier has nothing to do, since only one thread runs. The first version offered none.
+    /// membarrier(2). A barrier has nothing to do, since only one thread runs.
     pub(super) fn sys_membarrier(&mut self, command: u32, flags: u32) -> CallResult<u32> {
         const QUERY: u32 = 0;
         /// Each command is a bit. Those for restartable sequences are missing.
@@ -303,7 +288,6 @@ impl Kernel {
         const PRIVATE: u32 = 1 << 3 | 1 << 5;
         let used = &mut self.processes.current().settings.barrier_commands;
         match command {
-            _ if !self.boot.has(KernelBehaviour::ArgumentChecks) => Ok(0),
             _ if flags != 0 || command & !COMMANDS != 0 || command.count_ones() > 1 => fail(EINVAL),
             QUERY => Ok(COMMANDS),
             _ if command & PRIVATE != 0 && *used & command << 1 == 0 => fail(EPERM),

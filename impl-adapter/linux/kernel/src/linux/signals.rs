@@ -11,7 +11,6 @@ use super::signal_frames::SignalStack;
 use super::threads::{Thread, Wait};
 use super::{CallResult, Kernel, NEVER, fail};
 use libc::{EINVAL, ESRCH, SIGCHLD, SIGCONT, SIGKILL, SIGSTOP};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Errno, Plain, Pointer, plain_struct};
 
 /// Bit 0 stands for signal 1.
@@ -505,7 +504,7 @@ impl Kernel {
     fn check_queue(&mut self, receiver: Id, signal: i32) -> CallResult {
         let limit =
             self.processes.find(receiver)?.settings.limits[libc::RLIMIT_SIGPENDING as usize];
-        if signal < FIRST_QUEUED || !self.boot.has(KernelBehaviour::ResourceLimits) {
+        if signal < FIRST_QUEUED {
             return Ok(());
         }
         let of_threads = self.threads.all.iter().map(|it| &it.signals.pending);

@@ -11,7 +11,6 @@ use super::threads::Thread;
 use super::{Kernel, OUTPUTS, calls, emit};
 use crate::{Nanoseconds, Output, Stack, Stall, StallPoints, Stalls, kind_of_line, point_digest};
 use libc::*;
-use schism_base::kernel_version::KernelBehaviour;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
@@ -105,11 +104,9 @@ const fn is_sync(call: &Call) -> bool {
 impl Kernel {
     /// Replaces the stalls. Stalled threads go on at once.
     pub(super) fn set_stalls(&mut self, plan: Stalls) {
-        if self.boot.has(KernelBehaviour::EndedStalls) {
-            for (id, until) in &self.breakpoints.stalls.sleepers {
-                let is_asleep = |it: &&mut Thread| it.call.is_none() && it.deadline == Some(*until);
-                self.threads.find(*id).into_iter().filter(is_asleep).for_each(|it| it.wait = None);
-            }
+        for (id, until) in &self.breakpoints.stalls.sleepers {
+            let is_asleep = |it: &&mut Thread| it.call.is_none() && it.deadline == Some(*until);
+            self.threads.find(*id).into_iter().filter(is_asleep).for_each(|it| it.wait = None);
         }
         self.end_preemption();
         let (changes, began_at) = (self.breakpoints.stalls.changes + 1, self.clocks.now);

@@ -9,7 +9,6 @@ use super::processes::Id;
 use super::{CallResult, Kernel, SECOND, fail, unsupported};
 use crate::Nanoseconds;
 use libc::{EINVAL, EPERM, RLIM_INFINITY};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Errno, PAGE, Plain, Pointer, plain_struct};
 
 pub(super) const PROCESSORS: u64 = 2;
@@ -124,10 +123,9 @@ impl Kernel {
         Ok(&mut self.processes.find(id)?.settings)
     }
 
-    /// A limit of the running process. The first version enforced none of those for which this is called.
+    /// A limit of the running process.
     pub(super) fn soft_limit(&mut self, resource: u32) -> u64 {
-        let limit = self.processes.current().settings.limits[resource as usize].soft;
-        if self.boot.has(KernelBehaviour::ResourceLimits) { limit } else { RLIM_INFINITY }
+        self.processes.current().settings.limits[resource as usize].soft
     }
 
     /// Charges the running thread for CPU time, and enforces `RLIMIT_CPU`; see getrlimit(2).
@@ -137,7 +135,7 @@ impl Kernel {
         process.cpu_time += time;
         let (id, seconds) = (process.id, process.cpu_time / SECOND);
         let limit = &mut process.settings.limits[libc::RLIMIT_CPU as usize];
-        if seconds >= limit.soft && self.boot.has(KernelBehaviour::ResourceLimits) {
+        if seconds >= limit.soft {
             let signal = if seconds >= limit.hard { libc::SIGKILL } else { libc::SIGXCPU };
             limit.soft = limit.hard.min(limit.soft + 1);
             self.raise(id, signal);
@@ -217,7 +215,7 @@ impl Kernel {
         scope: i32,
         result: Pointer<ResourceUsage>,
     ) -> CallResult {
-        self.pace_counter_reading();
+        self.pace_reading();
         let time = match scope {
             libc::RUSAGE_SELF => self.processes.current().cpu_time,
             libc::RUSAGE_CHILDREN => self.processes.current().children_cpu_time,

@@ -138,8 +138,6 @@ pub(super) struct Connection {
     starts_small: bool,
     /// Whether small writes may wait for an acknowledgement.
     pub has_nagle: bool,
-    /// Whether [`choose_split`] spares the first write. That write finds an open window and no earlier data to join.
-    pub has_whole_first_write: bool,
     /// The end of such a wait, and the number of bytes that had been received when the last one timed out.
     held_until: Nanoseconds,
     received_at_flush: u64,
@@ -198,7 +196,6 @@ impl Connection {
             starts_small: false,
             interim_end: 0,
             has_nagle: false,
-            has_whole_first_write: false,
             held_until: NEVER,
             received_at_flush: 0,
             replies: (peer_tag != 0).then_some((0, 0)),
@@ -498,7 +495,7 @@ impl Connection {
         if let Some(size) = choose_split(seed, self.attempt, self.written, count.min(SEGMENT_SIZE))
             && !self.is_local()
             && !self.has_nagle
-            && (self.written > 0 || !self.has_whole_first_write)
+            && self.written > 0
         {
             self.enqueue(&rest[..size]);
             if let Some(packet) = self.packets.last_mut().filter(|it| it.size() == size) {

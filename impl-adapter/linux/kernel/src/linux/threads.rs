@@ -405,7 +405,7 @@ impl Kernel {
                     let registers = &mut self.threads.current().context.registers;
                     registers.rax = counter & 0xffff_ffff;
                     registers.rdx = counter >> 32;
-                    self.pace_counter_reading();
+                    self.pace_reading();
                     if sleep > 0 || self.pause_for_pace().is_some() {
                         self.calls += 1;
                         return None;
@@ -421,12 +421,12 @@ impl Kernel {
         }
     }
 
-    /// Like [`Kernel::resume_thread`]. The time for which a loop is paused counts as CPU time, except in the first version.
+    /// Like [`Kernel::resume_thread`]. The time for which a loop is paused counts as CPU time.
     fn resume_and_charge(&mut self) -> Option<Trap> {
         let Thread { id, spin_time, .. } = *self.threads.current();
         let trap = self.resume_thread();
         let paused = self.threads.running().filter(|it| it.id == id && it.spin_time > spin_time);
-        if let Some(thread) = paused.filter(|_| self.boot.has(KernelBehaviour::TimedLoops)) {
+        if let Some(thread) = paused {
             self.charge_cpu_time(thread.spin_time - spin_time);
         }
         trap

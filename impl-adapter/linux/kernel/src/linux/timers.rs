@@ -8,7 +8,6 @@ use super::signals::SignalInfo;
 use super::{CallResult, Kernel, NEVER, SECOND, fail};
 use crate::Nanoseconds;
 use libc::EINVAL;
-use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Errno, Plain, Pointer, plain_struct};
 use std::collections::BTreeMap;
 
@@ -114,11 +113,7 @@ impl Kernel {
         Ok(Timer {
             clock: timer.clock,
             due,
-            lag: if self.boot.has(KernelBehaviour::LateTimers) {
-                origin.saturating_sub(first)
-            } else {
-                0
-            },
+            lag: origin.saturating_sub(first),
             period: setting.period.to_nanoseconds()?,
             expirations: 0,
             follows_wall_clock: timer.clock == Clock::Wall && flags.has(TimerFlags::ABSOLUTE),

@@ -1,19 +1,9 @@
 //! Tests the accounts and directories that packaged daemons expect.
 
-use super::{Run, finish, shell};
-use schism_linux_kernel::{Boot, Command, Machine};
-use schism_linux_types::FOLDER;
+use super::shell;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
-
-fn shell_in_version_4(script: &str) -> Run {
-    let environment = vec![("PATH".to_owned(), "/usr/bin:/bin".to_owned())];
-    let boot = Boot { node: 1, version: Some(4), environment, ..Boot::default() };
-    let arguments = ["sh", "-c", script].map(Into::into).into();
-    let command = Command { arguments, directory: FOLDER.into() };
-    finish(Machine::start_command(&boot, &command).unwrap())
-}
 
 /// A real directory in `parent` whose owner is wanted. Not every computer has one.
 fn find_directory(parent: &str, is_wanted: impl Fn(u32) -> bool) -> Option<PathBuf> {
@@ -29,7 +19,6 @@ fn a_daemon_can_switch_to_its_account_and_give_it_files() {
         setpriv --reuid=daemon --regid=daemon --clear-groups id -un 2>/dev/null || echo refused
         setpriv --groups=0 true 2>/dev/null || echo refused";
     assert_eq!(shell(script).lines, ["0", "schism", "refused"]);
-    assert_eq!(shell_in_version_4(script).lines, ["1", "refused", "refused"]);
 }
 
 #[test]
@@ -42,7 +31,6 @@ fn a_log_directory_is_private_and_starts_empty() {
     let run = shell(&script);
     assert_eq!(run.lines, ["./schism.log", "new"]);
     assert_eq!(run.unsupported, [""; 0]);
-    assert!(!shell_in_version_4(&script).lines.contains(&"new".to_owned()));
     assert!(!folder.join("schism.log").exists());
 }
 

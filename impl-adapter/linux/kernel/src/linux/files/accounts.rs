@@ -22,21 +22,12 @@ pub(super) struct Accounts {
 }
 
 impl Accounts {
-    pub(super) fn users(&self, has_services: bool) -> &str {
-        self.users.get_or_init(|| {
-            let real = has_services.then(|| read_table("/etc/passwd"));
-            list_users(&real.unwrap_or_default())
-        })
+    pub(super) fn users(&self) -> &str {
+        self.users.get_or_init(|| list_users(&read_table("/etc/passwd")))
     }
 
-    pub(super) fn groups(&self, has_services: bool) -> &str {
-        self.groups.get_or_init(|| {
-            if has_services {
-                list_groups(&read_table("/etc/group"))
-            } else {
-                format!("root:x:0:\nschism:x:{USER}:\nnogroup:x:65534:")
-            }
-        })
+    pub(super) fn groups(&self) -> &str {
+        self.groups.get_or_init(|| list_groups(&read_table("/etc/group")))
     }
 }
 
@@ -93,12 +84,5 @@ mod tests {
             list_groups("root:x:0:\nnsd:x:109:\nadm:x:4:ann\nann:x:1000:\nnogroup:x:65534:"),
             "root:x:0:\nschism:x:1000:\nnogroup:x:1000:\nadm:x:1000:\nnsd:x:1000:\nnobody:x:65534:"
         );
-    }
-
-    #[test]
-    fn older_versions_have_no_service_accounts() {
-        let accounts = Accounts::default();
-        assert_eq!(accounts.users(false).lines().count(), 3);
-        assert_eq!(accounts.groups(false), "root:x:0:\nschism:x:1000:\nnogroup:x:65534:");
     }
 }

@@ -146,9 +146,7 @@ impl Kernel {
         let place = self.find_place(WORKING_DIRECTORY, path, flags)?;
         let file = self.describe_for_watchers(&place)?;
         self.check_volume_access(&place.path, libc::R_OK)?;
-        if self.boot.has(schism_base::kernel_version::KernelBehaviour::SharedAttributes) {
-            self.report_shared_use(&place.path, schism_linux_types::SharedUseKind::Listing);
-        }
+        self.report_shared_use(&place.path, schism_linux_types::SharedUseKind::Listing);
         if has(libc::IN_ONLYDIR) && file.kind != IN_ISDIR {
             return fail(libc::ENOTDIR);
         }

@@ -7,7 +7,6 @@ use crate::linux::threads::Wait;
 use crate::linux::{CallResult, Kernel, NEVER, fail};
 use crate::volume::SharedLock;
 use libc::{EBADF, EINVAL};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Pointer, plain_struct};
 use std::ops::Range;
 
@@ -263,9 +262,7 @@ impl Kernel {
         let asks = matches!(command, libc::F_GETLK | libc::F_OFD_GETLK);
         let is_of_object = command >= libc::F_OFD_GETLK;
         if !(libc::SEEK_SET..=libc::SEEK_END).contains(&request.origin.into())
-            || (is_of_object
-                && request.process != 0
-                && self.boot.has(KernelBehaviour::ArgumentChecks))
+            || (is_of_object && request.process != 0)
         {
             return fail(EINVAL);
         }

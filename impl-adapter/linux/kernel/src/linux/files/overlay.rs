@@ -15,7 +15,6 @@ use crate::linux::{CallResult, Kernel, fail, unsupported};
 use crate::survivors::CopyOrigin;
 use libc::ENOENT;
 use rustix::fs::{Access, Mode, Stat};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_files_core::Ownership;
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
@@ -31,9 +30,8 @@ const TREE_BYTES_MAX: u64 = 1 << 30;
 /// The paths that a machine may claim, besides those below a writable alias.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Extent {
-    #[default]
-    Nothing,
     /// The logs, and the others in `/var` that only a packaged daemon could change.
+    #[default]
     Daemons,
     /// All but those of the operating system.
     Everything,
@@ -64,13 +62,7 @@ pub(super) enum Change {
 
 impl Overlay {
     pub(super) fn new(boot: &Boot) -> Overlay {
-        let extent = if boot.has_overlay {
-            Extent::Everything
-        } else if boot.has(KernelBehaviour::PackagedDaemons) {
-            Extent::Daemons
-        } else {
-            Extent::Nothing
-        };
+        let extent = if boot.has_overlay { Extent::Everything } else { Extent::Daemons };
         let folder = [boot.folder.as_os_str().as_bytes(), b"/changes"].concat();
         Overlay { extent, folder, ..Overlay::default() }
     }
@@ -118,8 +110,8 @@ impl Overlay {
     }
 
     /// Whether a real file counts as missing. The real logs change all the time, and runs must not depend on them.
-    pub(super) fn hides(&self, path: &[u8], real: &Entry) -> bool {
-        self.extent != Extent::Nothing && *real == Entry::File && below(path, b"/var/log").is_some()
+    pub(super) fn hides(path: &[u8], real: &Entry) -> bool {
+        *real == Entry::File && below(path, b"/var/log").is_some()
     }
 }
 
@@ -128,7 +120,6 @@ impl Paths {
         let is_in = |folder: &str| below(path, folder.as_bytes()).is_some();
         self.aliases.is_writable(path)
             || match self.overlay.extent {
-                Extent::Nothing => false,
                 Extent::Daemons => is_in("/var/log") || (is_in("/var") && self.is_protected(path)),
                 Extent::Everything => {
                     !SYSTEM_FOLDERS.into_iter().any(is_in) || !self.is_protected(path)
@@ -139,7 +130,6 @@ impl Paths {
     /// Replaces a directory in `/var` by an empty one if only its daemon may enter it, and returns its real path.
     pub(super) fn claim_closed_directory(&mut self, path: &[u8]) -> Option<Vec<u8>> {
         let is_closed = below(path, b"/var").is_some()
-            && self.overlay.extent != Extent::Nothing
             && *self.host_entry(path) == Entry::Directory
             && rustix::fs::access(path, Access::EXEC_OK).is_err();
         let real = is_closed.then(|| self.overlay.claim(path).ok())??;

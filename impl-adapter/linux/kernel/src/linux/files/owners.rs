@@ -10,7 +10,6 @@ use crate::linux::credentials::{
 use crate::linux::descriptors::Descriptor;
 use crate::linux::{CallResult, Kernel, fail};
 use libc::{S_IFDIR, S_IFMT, S_IFREG, S_ISGID, S_ISUID, S_IXGRP};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_files_core::{ContainerMark, Operation, Ownership};
 use schism_linux_trap::Pointer;
 
@@ -73,7 +72,6 @@ impl Kernel {
     /// Whether a path is in a volume that enforces permissions, and no other container has checked the call.
     fn is_checked(&self, path: &[u8]) -> bool {
         self.files.containers.view_for(path).is_some_and(|view| view.mount(path).checks_permissions)
-            && self.boot.has(KernelBehaviour::VolumePermissions)
             && !self.files.volumes.is_replaying
     }
 

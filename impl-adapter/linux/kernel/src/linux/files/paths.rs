@@ -238,7 +238,7 @@ impl Paths {
 
     fn look_up_on_host(&self, path: &[u8]) -> Entry {
         let entry = look_up(&self.host_path(path), false);
-        if self.overlay.hides(path, &entry) { Entry::Missing(ENOENT) } else { entry }
+        if Overlay::hides(path, &entry) { Entry::Missing(ENOENT) } else { entry }
     }
 
     pub(super) fn host_entry(&mut self, path: &[u8]) -> &Entry {

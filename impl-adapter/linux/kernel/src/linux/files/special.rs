@@ -15,7 +15,6 @@ use crate::linux::processes::Id;
 use crate::linux::warm_starts::{HOOK_FOLDER, HOOKS};
 use crate::linux::{CallResult, Kernel, report_hidden};
 use process::Task;
-use schism_base::kernel_version::KernelBehaviour;
 use std::fmt::Display;
 use std::os::unix::fs::FileExt;
 
@@ -121,12 +120,8 @@ impl Kernel {
     pub(super) fn special_file(&self, path: &[u8]) -> Option<Special> {
         let node = self.boot.node;
         Some(match &*String::from_utf8_lossy(path) {
-            "/etc/passwd" => {
-                text(self.files.accounts.users(self.boot.has(KernelBehaviour::PackagedDaemons)))
-            }
-            "/etc/group" => {
-                text(self.files.accounts.groups(self.boot.has(KernelBehaviour::PackagedDaemons)))
-            }
+            "/etc/passwd" => text(self.files.accounts.users()),
+            "/etc/group" => text(self.files.accounts.groups()),
             "/etc/nsswitch.conf" => text("passwd: files\ngroup: files\nhosts: files dns"),
             "/etc/hostname" => text(self.host_name()),
             "/etc/machine-id" => text(format!("{node:02x}").repeat(16)),
@@ -151,9 +146,7 @@ impl Kernel {
             }
             "/etc/host.conf" | "/etc/gai.conf" => text(""),
             // It cannot be opened, since no process has a controlling terminal.
-            "/dev/tty" if self.boot.has(KernelBehaviour::NoTerminal) => {
-                Special::Device(Device::Null)
-            }
+            "/dev/tty" => Special::Device(Device::Null),
             path => match FOLDERS.iter().find_map(|it| Some((*it, below(path, it)?)))? {
                 ("/dev", name) => device(name),
                 _ => self.kernel_file(path).unwrap_or(Special::Missing),
@@ -224,9 +217,6 @@ impl Kernel {
             Body::File(file) => return file.path.clone(),
             Body::Pipe(end) => format!("pipe:[{}]", end.number() + 2),
             Body::Socket(_) | Body::Unix(_) => format!("socket:[{id}]"),
-            Body::Console(_) if !self.boot.has(KernelBehaviour::NoTerminal) => {
-                "/dev/tty".to_owned()
-            }
             Body::Console(_) => "/dev/console".to_owned(),
             Body::Device(Device::Null) => "/dev/null".to_owned(),
             Body::Device(Device::Zero) => "/dev/zero".to_owned(),

@@ -10,7 +10,6 @@ use crate::linux::{Kernel, emit};
 use crate::survivors::{Doubt, Survivors, TemporaryFile};
 use crate::{Boot, Output};
 use rustix::fs::{CWD, FileType, Mode};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_files_core::{ContainerMark, Disk, Image, Operation, Ownership, ROOT};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -308,12 +307,15 @@ impl Kernel {
 
     /// Reports once that a program depends on the content or the existence of a file, if that is a temporary one.
     pub(super) fn note_use(&mut self, id: ObjectId) {
-        let is_reported = !self.descriptors.is_spared && self.boot.has(KernelBehaviour::Reboots);
         let Body::File(file) = &self.descriptors[id].body else { return };
         let is_temporary = file.is_own && !file.is_recorded && !file.is_directory;
         // No other program could open a file without a name, such as one from `O_TMPFILE`.
         let has_name = || rustix::fs::fstat(&file.file).is_ok_and(|status| status.st_nlink > 0);
-        if is_reported && is_temporary && !file.path.ends_with(DELETED) && has_name() {
+        if !self.descriptors.is_spared
+            && is_temporary
+            && !file.path.ends_with(DELETED)
+            && has_name()
+        {
             let path = String::from_utf8_lossy(&file.path).into_owned();
             if self.reported.insert(path.clone()) {
                 emit(Output::UsesTemporary(path));

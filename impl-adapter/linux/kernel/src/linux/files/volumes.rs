@@ -11,7 +11,6 @@ use crate::linux::descriptors::{Body, Descriptor, ObjectId};
 use crate::linux::{CallResult, Kernel, emit, emit_after_files, unsupported};
 use crate::volume::{Edit, SharedLock};
 use crate::{Output, VolumeChange};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::Pointer;
 use schism_linux_types::SharedUseKind;
 use std::collections::{BTreeMap, BTreeSet};
@@ -162,7 +161,7 @@ impl Kernel {
             return Ok(());
         }
         let place = self.find_place(directory, path, flags)?;
-        self.report_attribute_change(&place.path);
+        self.report_shared_use(&place.path, SharedUseKind::Change);
         let Some(container) =
             self.find_publisher(&place.path).filter(|_| !place.path.ends_with(DELETED))
         else {
@@ -175,12 +174,6 @@ impl Kernel {
         change.time = status.modified.to_nanoseconds().unwrap_or(0);
         self.distribute(container, &place.path, change, emit);
         Ok(())
-    }
-
-    fn report_attribute_change(&mut self, path: &[u8]) {
-        if self.boot.has(KernelBehaviour::SharedAttributes) {
-            self.report_shared_use(path, SharedUseKind::Change);
-        }
     }
 
     /// The container and the path of an open file, if that is in a shared volume.
@@ -219,7 +212,7 @@ impl Kernel {
         if self.files.containers.current.is_some()
             && let Ok(path) = self.file(id).map(|it| it.path.clone())
         {
-            self.report_attribute_change(&path);
+            self.report_shared_use(&path, SharedUseKind::Change);
         }
         let Some((container, path)) = self.find_shared(id) else { return Ok(()) };
         // A copy has another number, so it must exist before the first lock.

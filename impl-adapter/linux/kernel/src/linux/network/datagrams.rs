@@ -12,7 +12,6 @@ use crate::linux::{CallResult, Kernel, emit, fail, unsupported};
 use crate::packet::Marks;
 use crate::{Output, Packet};
 use libc::*;
-use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Errno, bytes_of, from_bytes};
 use std::collections::{BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -285,8 +284,7 @@ impl Kernel {
         {
             let (level, name) = error_option(to.is_ipv4());
             let has_room = mailbox.used <= options.buffer_size(SO_RCVBUF);
-            if options.is_on(level, name) && has_room && self.boot.has(KernelBehaviour::ErrorQueue)
-            {
+            if options.is_on(level, name) && has_room {
                 mailbox.used += packet.bytes.len() + OVERHEAD;
                 mailbox.refused.push_back(packet);
             }

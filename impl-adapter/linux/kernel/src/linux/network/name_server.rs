@@ -3,7 +3,6 @@
 
 use crate::linux::{Kernel, NEVER, report_hidden};
 use crate::{Nanoseconds, Packet};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_types::node_at;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -90,7 +89,7 @@ pub(crate) struct SlowQuery {
 impl Kernel {
     /// Whether the running process gets the name server and the files that Docker gives a container.
     pub(crate) fn has_engine(&self) -> bool {
-        self.files.containers.current.is_some() && self.boot.has(KernelBehaviour::DockerRules)
+        self.files.containers.current.is_some()
     }
 
     /// The name server of the running process.
@@ -116,7 +115,7 @@ impl Kernel {
         if nodes.is_empty() {
             return Err(Failure::NoSuchName);
         }
-        for last in (1..nodes.len()).filter(|_| self.boot.has(KernelBehaviour::DockerRules)) {
+        for last in 1..nodes.len() {
             nodes.swap(last, self.choices.below(last as u64 + 1) as usize);
         }
         let found = nodes.iter().map(|node| self.faults.look_up(*node, meets_faults));

@@ -250,7 +250,6 @@ fn only_writes_after_the_first_are_split_within_a_frame() {
     let is_split = |seed, writes| {
         let mut network = Network::connect(0);
         let sender = &mut network.ends[CLIENT];
-        sender.has_whole_first_write = true;
         for _ in 0..writes {
             assert_eq!(sender.write(b"take", seed, &mut Random(0)), Ok(4));
         }

@@ -10,7 +10,6 @@ use crate::linux::processes::{Id, Process};
 use crate::linux::scheduling::Scheduling;
 use crate::linux::system::{CLOCK_TICK, Limit};
 use crate::linux::threads::Thread;
-use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::PAGE;
 use std::os::unix::ffi::OsStrExt;
 
@@ -66,9 +65,7 @@ impl<'a> Task<'a> {
             "auxv" => Special::Text(process.auxiliary_vector.to_vec()),
             "cgroup" => text("0::/"),
             "cmdline" => list_texts(&process.arguments),
-            "environ" if kernel.boot.has(KernelBehaviour::Environ) => {
-                list_texts(&process.environment)
-            }
+            "environ" => list_texts(&process.environment),
             "comm" => text(self.name()),
             "cwd" => Special::Link(process.directory.as_os_str().as_bytes().into()),
             "exe" => Special::Link(process.executable.as_ref()?.path.as_os_str().as_bytes().into()),
@@ -173,21 +170,11 @@ impl<'a> Task<'a> {
         .join(" ")
     }
 
-    /// A line of its status, which the first version lacked.
-    fn describe_locked(self) -> String {
-        let size = self.regions().map(locked_size).sum::<u64>() >> 10;
-        if self.kernel.boot.has(KernelBehaviour::MemoryLocks) {
-            format!("VmLck:\t{size:>8} kB\n")
-        } else {
-            String::new()
-        }
-    }
-
     /// proc_pid_status(5).
     fn describe(self) -> String {
         let Process { id, parent, settings, signals, .. } = self.process;
         let [size, resident] = self.sizes().map(|bytes| format!("{:>8} kB", bytes >> 10));
-        let locked = self.describe_locked();
+        let locked = self.regions().map(locked_size).sum::<u64>() >> 10;
         let own = &settings.credentials;
         let list =
             |ids: &[u32], separator| Vec::from_iter(ids.iter().map(u32::to_string)).join(separator);
@@ -200,8 +187,8 @@ impl<'a> Task<'a> {
         format!(
             "Name:\t{}\nUmask:\t{:04o}\nState:\t{}\nTgid:\t{id}\nNgid:\t0\nPid:\t{}\nPPid:\t{parent}\n\
              TracerPid:\t0\nUid:\t{users}\nGid:\t{groups}\n\
-             FDSize:\t256\nGroups:\t{further_groups} \nVmPeak:\t{size}\nVmSize:\t{size}\n{locked}\
-             VmHWM:\t{resident}\n\
+             FDSize:\t256\nGroups:\t{further_groups} \nVmPeak:\t{size}\nVmSize:\t{size}\n\
+             VmLck:\t{locked:>8} kB\nVmHWM:\t{resident}\n\
              VmRSS:\t{resident}\nRssAnon:\t{resident}\nVmData:\t{resident}\nVmSwap:\t       0 kB\n\
              Threads:\t{}\nSigQ:\t0/65536\nSigPnd:\t{none:016x}\nShdPnd:\t{none:016x}\n\
              SigBlk:\t{blocked:016x}\nSigIgn:\t{ignored:016x}\nSigCgt:\t{caught:016x}\n\
