@@ -2,95 +2,29 @@
 //!
 //! `calls.rs` has the table of system calls. Each family of calls has a module.
 
-mod address_space;
-mod affinity;
-mod arguments;
-mod assertions;
-mod breakpoints;
-mod busy_loops;
+mod arch;
 mod calls;
-mod checks;
-mod circumstances;
-mod clock;
-mod comparison;
-mod computer;
-mod conditions;
-mod console;
-mod crashes;
-mod credentials;
-mod debug_protocol;
-mod debugger;
-mod descriptors;
-mod endless_loops;
-mod error_exits;
-mod exec;
+mod debug;
+mod diagnosis;
 mod files;
-mod freeze;
-mod functions;
-mod futex;
-pub mod guest;
-mod instance;
-mod io;
-mod io_signals;
-mod jobs;
-mod leak_check;
-mod lives;
-mod loader;
-mod loops;
-mod machine;
-mod memory;
-mod missing_calls;
-mod monitors;
-mod names;
+mod host;
 mod network;
-mod options;
-mod pace;
-mod panics;
-mod pidfd;
-mod pipes;
-mod poll;
-mod processes;
-mod program_code;
-mod random_instructions;
-mod recording;
-mod replay;
-mod scheduling;
-mod semaphores;
-mod shared_memory;
-mod shortcuts;
-mod signal_frames;
-mod signals;
-mod sockets;
-mod splice;
-mod stalls;
-mod stepper;
-mod surveys;
-mod symbols;
-mod system;
-mod tcp;
-mod threads;
-mod timed_loops;
-mod timers;
-mod transfer;
-mod unix;
-mod unwind;
-mod used_files;
-mod wake_ups;
-mod warm_starts;
+mod pacing;
 
-pub use comparison::find_difference;
-pub use lives::with_cold_starts;
-pub use machine::Machine;
-pub use program_code::{Probes, ProgramCode};
-pub use recording::Recording;
-pub(crate) use symbols::name_calls;
-pub use used_files::{adopt_used_files, describe_used_files, setup_files, used_files};
+pub use debug::comparison::find_difference;
+pub use debug::program_code::{Probes, ProgramCode};
+pub use debug::recording::Recording;
+pub(crate) use diagnosis::symbols::name_calls;
+pub use host::guest;
+pub use host::lives::with_cold_starts;
+pub use host::machine::Machine;
+pub use host::used_files::{adopt_used_files, describe_used_files, setup_files, used_files};
 
 use crate::{Boot, Clocks, Ending, EndlessLoop, Input, Nanoseconds, Output, Step, Stream};
+use calls::threads::Wait;
 use schism_linux_trap::{Errno, Memory, Runner};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use threads::Wait;
 
 /// Whether machines can run on this platform.
 pub const IS_SUPPORTED: bool = true;
@@ -125,13 +59,15 @@ const COSTLY_CALL: u32 = 600;
 /// For the errors of real calls.
 impl From<std::io::Error> for Interruption {
     fn from(error: std::io::Error) -> Interruption {
-        Interruption::Error(computer::note_real_error(error.raw_os_error().unwrap_or(libc::EIO)))
+        Interruption::Error(host::computer::note_real_error(
+            error.raw_os_error().unwrap_or(libc::EIO),
+        ))
     }
 }
 
 impl From<rustix::io::Errno> for Interruption {
     fn from(error: rustix::io::Errno) -> Interruption {
-        Interruption::Error(computer::note_real_error(error.raw_os_error()))
+        Interruption::Error(host::computer::note_real_error(error.raw_os_error()))
     }
 }
 
@@ -203,32 +139,32 @@ struct Kernel {
     entropy: Random,
     /// The kernel's own decisions.
     choices: Random,
-    threads: threads::Threads,
-    processes: processes::Processes,
+    threads: calls::threads::Threads,
+    processes: calls::processes::Processes,
     /// The layout of `memory`.
-    space: address_space::AddressSpace,
-    segments: shared_memory::Segments,
-    semaphores: semaphores::Sets,
-    descriptors: descriptors::Descriptors,
-    console: console::Console,
+    space: calls::address_space::AddressSpace,
+    segments: calls::shared_memory::Segments,
+    semaphores: calls::semaphores::Sets,
+    descriptors: calls::descriptors::Descriptors,
+    console: calls::console::Console,
     network: network::Network,
-    unix_names: unix::Names,
+    unix_names: network::unix::Names,
     files: files::Files,
-    faults: conditions::HostFaults,
-    guest: guest::Guest,
-    debugger: debugger::Debugger,
-    breakpoints: breakpoints::Breakpoints,
-    memory_watch: computer::MemoryWatch,
-    warm_starts: warm_starts::WarmStarts,
-    random_places: random_instructions::Places,
+    faults: calls::conditions::HostFaults,
+    guest: host::guest::Guest,
+    debugger: debug::debugger::Debugger,
+    breakpoints: debug::breakpoints::Breakpoints,
+    memory_watch: host::computer::MemoryWatch,
+    warm_starts: host::warm_starts::WarmStarts,
+    random_places: arch::random_instructions::Places,
     /// Those that the test knows of.
     endless_loops: Vec<EndlessLoop>,
     /// The texts of [`Output::Unsupported`] and [`Output::UsesTemporary`] so far.
     reported: BTreeSet<String>,
     /// The ticks before the last search for a loop, or 0 if that found one. It depends on real time, but changes no result.
     futile_ticks: u64,
-    code_writer: shortcuts::CodeWriter,
-    sampling: instance::samples::Sampling,
+    code_writer: arch::shortcuts::CodeWriter,
+    sampling: host::instance::samples::Sampling,
     /// See [`pace`].
     counted_streaks: u32,
     /// The stack pointers of the readings of a clock after which [`timed_loops`] found ordinary code.
@@ -239,7 +175,7 @@ struct Kernel {
     costly_calls: u32,
     /// Whether this event has [`Input::DeferThreads`].
     defers_threads: bool,
-    busy: busy_loops::BusyEvents,
+    busy: pacing::busy_loops::BusyEvents,
     ending: Option<Ending>,
 }
 
@@ -253,34 +189,34 @@ impl Kernel {
             clocks: Clocks::default(),
             entropy: Random(0),
             choices: Random(0),
-            threads: threads::Threads::default(),
-            processes: processes::Processes::default(),
-            space: address_space::AddressSpace::default(),
-            segments: shared_memory::Segments::default(),
-            semaphores: semaphores::Sets::default(),
-            descriptors: descriptors::Descriptors::default(),
-            console: console::Console::default(),
+            threads: calls::threads::Threads::default(),
+            processes: calls::processes::Processes::default(),
+            space: calls::address_space::AddressSpace::default(),
+            segments: calls::shared_memory::Segments::default(),
+            semaphores: calls::semaphores::Sets::default(),
+            descriptors: calls::descriptors::Descriptors::default(),
+            console: calls::console::Console::default(),
             network: network::Network::new(&boot),
-            unix_names: unix::Names::default(),
+            unix_names: network::unix::Names::default(),
             files: files::Files::new(),
-            faults: conditions::HostFaults::default(),
-            guest: guest::Guest::default(),
-            debugger: debugger::Debugger::default(),
-            breakpoints: breakpoints::Breakpoints::default(),
-            memory_watch: computer::MemoryWatch::default(),
-            warm_starts: warm_starts::WarmStarts::default(),
-            random_places: random_instructions::Places::new(),
+            faults: calls::conditions::HostFaults::default(),
+            guest: host::guest::Guest::default(),
+            debugger: debug::debugger::Debugger::default(),
+            breakpoints: debug::breakpoints::Breakpoints::default(),
+            memory_watch: host::computer::MemoryWatch::default(),
+            warm_starts: host::warm_starts::WarmStarts::default(),
+            random_places: arch::random_instructions::Places::new(),
             endless_loops: Vec::new(),
             reported: BTreeSet::new(),
             futile_ticks: 0,
-            code_writer: shortcuts::CodeWriter::default(),
-            sampling: instance::samples::Sampling::default(),
+            code_writer: arch::shortcuts::CodeWriter::default(),
+            sampling: host::instance::samples::Sampling::default(),
             counted_streaks: 0,
             ordinary_places: std::collections::BTreeSet::new(),
             calls: 0,
             costly_calls: 0,
             defers_threads: false,
-            busy: busy_loops::BusyEvents::default(),
+            busy: pacing::busy_loops::BusyEvents::default(),
             ending: None,
             boot,
         }
@@ -293,9 +229,9 @@ impl Kernel {
         let sockets = std::mem::take(&mut self.network.sockets);
         self.network = network::Network::new(&boot);
         self.network.sockets = sockets;
-        computer::note_folder(&boot.folder);
+        host::computer::note_folder(&boot.folder);
         if let Err(error) = self.files.mount(&boot) {
-            error.raw_os_error().into_iter().for_each(|it| _ = computer::note_real_error(it));
+            error.raw_os_error().into_iter().for_each(|it| _ = host::computer::note_real_error(it));
             self.give_up(format!("cannot restore its files: {error}"));
         }
         self.boot = boot;

@@ -18,11 +18,8 @@
 #![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 
 mod allocator;
+mod arch;
 mod checkpoint;
-mod code_buffer;
-mod context;
-mod counter;
-mod cpuid;
 mod descriptors;
 mod failures;
 pub mod guest;
@@ -33,11 +30,11 @@ mod sharing;
 mod template;
 
 pub use allocator::ExceptInKernels;
+pub use arch::code_buffer::{CodeBuffer, CopiedCode, UsedState};
+pub use arch::context::{Context, Fault, Registers, TICK_MILLISECONDS, Trap, jump_to_kernel};
+pub use arch::counter::{MachinePipe, allow_counter_traps};
+pub use arch::cpuid::share_traps;
 pub use checkpoint::{Checkpoint, copy_content};
-pub use code_buffer::{CodeBuffer, CopiedCode, UsedState};
-pub use context::{Context, Fault, Registers, TICK_MILLISECONDS, Trap, jump_to_kernel};
-pub use counter::{MachinePipe, allow_counter_traps};
-pub use cpuid::share_traps;
 pub use host::Host;
 pub use memory::{
     Backing, Memory, PAGE, PROGRAM_AREA, Pages, Plain, Pointer, bytes_of, from_bytes,

@@ -1,10 +1,13 @@
 //! The process of a kernel. It is a copy of the running executable, in which a constructor takes over
 //! before `main` and before the constructors of the application.
 
+use crate::arch::{code_buffer, context, cpuid};
 use crate::memory::{DATA_AREAS, HAS_DATA_AREAS};
 use crate::template::{FOLDER_VARIABLE, Reply, TEMPLATE_NAME};
-use crate::{Host, Memory, OneThread, PAGE, PROGRAM_AREA, call_linux, check, filter_calls};
-use crate::{allocator, code_buffer, context, cpuid, descriptors, guest, host, sharing};
+use crate::{
+    Host, Memory, OneThread, PAGE, PROGRAM_AREA, allocator, call_linux, check, descriptors,
+    filter_calls, guest, host, sharing,
+};
 use libc::{c_char, c_int};
 use std::ffi::CStr;
 use std::fs::File;

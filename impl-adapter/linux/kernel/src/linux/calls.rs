@@ -14,18 +14,50 @@
 
 #![expect(non_upper_case_globals, reason = "libc names the calls")]
 
-use super::arguments::{Buffer, Call, Handler};
-use super::clock::{TimerFlags, Timespec, Timeval};
-use super::credentials::{CHANGE_ROOT, IdKind};
-use super::descriptors::{Descriptor, OpenFlags};
+pub(super) mod address_space;
+pub(super) mod arguments;
+pub(super) mod assertions;
+pub(super) mod checks;
+pub(super) mod clock;
+pub(super) mod conditions;
+pub(super) mod console;
+pub(super) mod credentials;
+pub(super) mod descriptors;
+pub(super) mod exec;
+pub(super) mod futex;
+pub(super) mod io;
+pub(super) mod io_signals;
+pub(super) mod jobs;
+pub(super) mod leak_check;
+pub(super) mod loader;
+pub(super) mod memory;
+pub(super) mod missing_calls;
+pub(super) mod pidfd;
+pub(super) mod pipes;
+pub(super) mod poll;
+pub(super) mod processes;
+pub(super) mod scheduling;
+pub(super) mod semaphores;
+pub(super) mod shared_memory;
+pub(super) mod signal_handlers;
+pub(super) mod signals;
+pub(super) mod splice;
+pub(super) mod system;
+pub(super) mod threads;
+pub(super) mod timers;
+
 use super::files::{AtFlags, Position, WORKING_DIRECTORY as HERE, WriteFlags};
-use super::io::CounterFlags;
-use super::poll::milliseconds;
-use super::processes::{CloneFlags, Id};
-use super::scheduling::priority_bound;
-use super::{CallResult, Interruption, Kernel, assertions, emit, fail};
+use super::{CallResult, Interruption, Kernel, emit, fail};
 use crate::Output;
+use arguments::{Buffer, Call, Handler};
+use clock::{TimerFlags, Timespec, Timeval};
+use credentials::{CHANGE_ROOT, IdKind};
+use descriptors::{Descriptor, OpenFlags};
+use io::CounterFlags;
 use libc::*;
+use poll::milliseconds;
+use processes::{CloneFlags, Id};
+use scheduling::priority_bound;
 use schism_linux_trap::{Pointer, guest};
 
 /// Expands to a `match` that passes each call to its handler, or else to the next table. A row

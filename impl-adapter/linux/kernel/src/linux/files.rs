@@ -33,9 +33,9 @@ pub(super) use paths::{AtFlags, WORKING_DIRECTORY};
 pub(super) use stamps::Stamps;
 pub(super) use syncs::RunningSync;
 
-use super::clock::Clock;
-use super::computer::note_real_error;
-use super::used_files::FileUse;
+use super::calls::clock::Clock;
+use super::host::computer::note_real_error;
+use super::host::used_files::FileUse;
 use super::{CallResult, Kernel, emit};
 use crate::survivors::Doubt;
 use crate::{Boot, DiskFaults, FileEffect, Output};
@@ -64,7 +64,7 @@ pub(super) struct Files {
     attributes: Attributes,
     locks: Vec<locks::Lock>,
     /// The lock that each thread has last waited for.
-    wanted_locks: BTreeMap<super::processes::Id, locks::Lock>,
+    wanted_locks: BTreeMap<super::calls::processes::Id, locks::Lock>,
     watchers: inotify::Watchers,
     requests: asynchronous::Requests,
     /// The id of the last sync.

@@ -3,26 +3,31 @@
 pub(super) mod datagrams;
 pub(super) mod interfaces;
 pub(super) mod name_server;
+pub(super) mod names;
 pub(super) mod netlink;
+pub(super) mod options;
+pub(super) mod sockets;
+pub(super) mod tcp;
+pub(super) mod transfer;
+pub(super) mod unix;
 
-use super::descriptors::{Body, ObjectId};
-use super::poll::READABLE;
-use super::sockets::{Socket, SocketState};
-use super::tcp::acknowledgements::AckPolicy;
-use super::tcp::{Connection, Phase};
-use super::threads::Wait;
+use super::calls::descriptors::{Body, ObjectId};
+use super::calls::poll::READABLE;
+use super::calls::threads::Wait;
 use super::{CallResult, Kernel, NEVER, Random, emit, fail};
 use crate::packet::{Header, SegmentKind, Tag};
-use crate::ports;
-use crate::{Boot, Nanoseconds, Output, Packet};
+use crate::{Boot, Nanoseconds, Output, Packet, ports};
 use interfaces::is_group;
 use name_server::SlowQuery;
 use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::Errno;
 use schism_linux_types::{address_of, node_at};
+use sockets::{Socket, SocketState};
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::Range;
+use tcp::acknowledgements::AckPolicy;
+use tcp::{Connection, Phase};
 
 const EPHEMERAL_PORTS: Range<u16> = 32_768..61_000;
 

@@ -3,7 +3,7 @@
 //! A machine has only one ordinary user, so each service account is another name for that user. A daemon that switches
 //! to its account, or gives it a file, then needs no privileges. It also sees the same ids on every computer.
 
-use crate::linux::credentials::USER;
+use crate::linux::calls::credentials::USER;
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::fs;

@@ -7,8 +7,8 @@
 use super::aliases::is_output;
 use super::paths::{BASE, Location, as_path, below, parent};
 use crate::Output;
-use crate::linux::clock::Timespec;
-use crate::linux::used_files::FileUse;
+use crate::linux::calls::clock::Timespec;
+use crate::linux::host::used_files::FileUse;
 use crate::linux::{CallResult, Kernel, emit, fail};
 use schism_linux_types::{
     Base, Container, ImageFile, ImageRoot, Listing, Mount, SharedUse, SharedUseKind,

@@ -4,8 +4,8 @@
 use super::attributes::Status;
 use super::containers::BaseFile;
 use super::paths::as_path;
-use crate::linux::address_space::{Region, Source};
-use crate::linux::descriptors::OpenFlags;
+use crate::linux::calls::address_space::{Region, Source};
+use crate::linux::calls::descriptors::OpenFlags;
 use crate::linux::{CallResult, Kernel, unsupported};
 use rustix::fs::{CWD, FileType, Mode, OFlags, SeekFrom};
 use schism_linux_trap::Backing;

@@ -1,8 +1,8 @@
 //! Tells programs about the changes of files and directories that they watch; see inotify(7).
 
 use super::paths::{AtFlags, DELETED, Follow, Place, WORKING_DIRECTORY, parent};
-use crate::linux::descriptors::{Body, Descriptor, ObjectId, OpenFlags};
-use crate::linux::poll::READABLE;
+use crate::linux::calls::descriptors::{Body, Descriptor, ObjectId, OpenFlags};
+use crate::linux::calls::poll::READABLE;
 use crate::linux::{CallResult, Kernel, NEVER, fail};
 use libc::{EINVAL, IN_ALL_EVENTS, IN_ATTRIB, IN_IGNORED, IN_ISDIR};
 use schism_linux_trap::{Errno, Pointer, bytes_of};

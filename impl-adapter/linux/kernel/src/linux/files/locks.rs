@@ -1,9 +1,9 @@
 //! Locks of files; see flock(2) and "Advisory record locking" in fcntl(2). Real locks would not do: the
 //! hosts of a machine count as one owner, and programs outside would see them.
 
-use crate::linux::descriptors::{Body, Descriptor, ObjectId};
-use crate::linux::processes::Id;
-use crate::linux::threads::Wait;
+use crate::linux::calls::descriptors::{Body, Descriptor, ObjectId};
+use crate::linux::calls::processes::Id;
+use crate::linux::calls::threads::Wait;
 use crate::linux::{CallResult, Kernel, NEVER, fail};
 use crate::volume::SharedLock;
 use libc::{EBADF, EINVAL};

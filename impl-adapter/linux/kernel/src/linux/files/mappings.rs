@@ -3,11 +3,11 @@
 
 use super::paths::as_path;
 use super::syncs::Scope;
-use crate::linux::address_space::{Region, Source};
-use crate::linux::arguments::flags;
-use crate::linux::assertions::LIBRARY_PATH;
-use crate::linux::clock::Clock;
-use crate::linux::descriptors::ObjectId;
+use crate::linux::calls::address_space::{Region, Source};
+use crate::linux::calls::arguments::flags;
+use crate::linux::calls::assertions::LIBRARY_PATH;
+use crate::linux::calls::clock::Clock;
+use crate::linux::calls::descriptors::ObjectId;
 use crate::linux::{CallResult, Kernel, emit, emit_after_files, fail};
 use schism_linux_trap::{PAGE, Pages, Pointer};
 use std::fs::File;

@@ -8,9 +8,9 @@ use super::paths::{
 };
 use super::special::Special;
 use super::{FIRST, Files, Recorded, SECOND};
-use crate::linux::clock::Clock;
-use crate::linux::descriptors::{Descriptor, ObjectId};
-use crate::linux::used_files::FileUse;
+use crate::linux::calls::clock::Clock;
+use crate::linux::calls::descriptors::{Descriptor, ObjectId};
+use crate::linux::host::used_files::FileUse;
 use crate::linux::{CallResult, Kernel, emit, fail};
 use crate::volume::Edit;
 use libc::{DT_DIR, EBUSY, EINVAL, ENOENT, ENOTDIR, EXDEV};

@@ -7,9 +7,9 @@ use super::paths::{Entry, Follow, Location, Place, WORKING_DIRECTORY, as_path, p
 use super::restrictions::Restrictions;
 use super::special::Special;
 use super::{FIRST, Recorded, memory_file};
-use crate::linux::address_space::Source;
-use crate::linux::arguments::{Buffer, Buffers};
-use crate::linux::descriptors::{Body, Descriptor, ObjectId, OpenFlags};
+use crate::linux::calls::address_space::Source;
+use crate::linux::calls::arguments::{Buffer, Buffers};
+use crate::linux::calls::descriptors::{Body, Descriptor, ObjectId, OpenFlags};
 use crate::linux::{CallResult, Kernel, fail, unsupported};
 use libc::{EACCES, EEXIST, EISDIR, ENOENT, ENOTDIR};
 use rustix::fs::{FileType, Mode, OFlags};

@@ -4,10 +4,10 @@
 use super::attributes::{Attributes, FOREIGN, Status};
 use super::paths::{AtFlags, Location, Place, parent};
 use super::restrictions::Restrictions;
-use crate::linux::credentials::{
+use crate::linux::calls::credentials::{
     ACT_AS_OWNER, CHANGE_OWNER, KEEP_SET_ID, OVERRIDE_PERMISSIONS, UNCHANGED,
 };
-use crate::linux::descriptors::Descriptor;
+use crate::linux::calls::descriptors::Descriptor;
 use crate::linux::{CallResult, Kernel, fail};
 use libc::{S_IFDIR, S_IFMT, S_IFREG, S_ISGID, S_ISUID, S_IXGRP};
 use schism_files_core::{ContainerMark, Operation, Ownership};

@@ -1,8 +1,8 @@
 //! The limits that openat2(2) can set for the lookup of a path.
 
 use super::paths::below;
-use crate::linux::arguments::flags;
-use crate::linux::descriptors::{Descriptor, OpenFlags};
+use crate::linux::calls::arguments::flags;
+use crate::linux::calls::descriptors::{Descriptor, OpenFlags};
 use crate::linux::{CallResult, Kernel, fail};
 use libc::{EINVAL, ELOOP, EXDEV};
 use schism_linux_trap::{Errno, PAGE, Pointer};

@@ -7,12 +7,12 @@ mod sockets;
 
 use super::content::Position;
 use super::paths::as_path;
-use crate::linux::assertions::LIBRARY_PATH;
-use crate::linux::descriptors::{Body, ObjectId};
-use crate::linux::io::Device;
+use crate::linux::calls::assertions::LIBRARY_PATH;
+use crate::linux::calls::descriptors::{Body, ObjectId};
+use crate::linux::calls::io::Device;
 
-use crate::linux::processes::Id;
-use crate::linux::warm_starts::{HOOK_FOLDER, HOOKS};
+use crate::linux::calls::processes::Id;
+use crate::linux::host::warm_starts::{HOOK_FOLDER, HOOKS};
 use crate::linux::{CallResult, Kernel, report_hidden};
 use process::Task;
 use std::fmt::Display;

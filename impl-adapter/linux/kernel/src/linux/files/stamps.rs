@@ -1,7 +1,7 @@
 //! Notes the state of the files at which a process has looked, to find out later whether one has changed.
 
 use super::paths::{Follow, Location, as_path};
-use crate::linux::descriptors::Descriptor;
+use crate::linux::calls::descriptors::Descriptor;
 use crate::linux::{Interruption, Kernel};
 use schism_linux_trap::Errno;
 use std::collections::BTreeMap;

@@ -4,8 +4,8 @@
 use super::Files;
 use super::containers::OWN_CONTAINER;
 use super::paths::{DELETED, as_path, parent};
-use crate::linux::clock::Timespec;
-use crate::linux::descriptors::{Body, ObjectId};
+use crate::linux::calls::clock::Timespec;
+use crate::linux::calls::descriptors::{Body, ObjectId};
 use crate::linux::{Kernel, emit};
 use crate::survivors::{Doubt, Survivors, TemporaryFile};
 use crate::{Boot, Output};

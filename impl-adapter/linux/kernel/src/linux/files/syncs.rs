@@ -3,9 +3,9 @@
 
 use super::Recorded;
 use super::content::WriteFlags;
-use crate::linux::clock::Clock;
-use crate::linux::descriptors::{Descriptor, ObjectId, OpenFlags};
-use crate::linux::threads::Wait;
+use crate::linux::calls::clock::Clock;
+use crate::linux::calls::descriptors::{Descriptor, ObjectId, OpenFlags};
+use crate::linux::calls::threads::Wait;
 use crate::linux::{CallResult, Kernel, MILLISECOND, emit, fail};
 use crate::{FileEffect, Nanoseconds, Output};
 use schism_base::kernel_version::KernelBehaviour;

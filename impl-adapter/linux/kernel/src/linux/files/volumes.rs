@@ -6,8 +6,8 @@ mod replay;
 
 use super::open::real_link;
 use super::paths::{AtFlags, DELETED, Follow, as_path};
-use crate::linux::clock::Clock;
-use crate::linux::descriptors::{Body, Descriptor, ObjectId};
+use crate::linux::calls::clock::Clock;
+use crate::linux::calls::descriptors::{Body, Descriptor, ObjectId};
 use crate::linux::{CallResult, Kernel, emit, emit_after_files, unsupported};
 use crate::volume::{Edit, SharedLock};
 use crate::{Output, VolumeChange};

@@ -2,12 +2,14 @@
 //! each other node, whose kernel decides whether a socket wants it.
 
 use super::interfaces::{Interface, is_broadcast, is_group};
-use crate::linux::arguments::Buffers;
-use crate::linux::descriptors::ObjectId;
-use crate::linux::names::encode;
-use crate::linux::poll::{CLOSED, Events, FAILED, READ_CLOSED, READABLE, WRITABLE, events_if};
-use crate::linux::sockets::{Socket, SocketState};
-use crate::linux::transfer::{Control, MessageFlags, Outgoing, Received, parse_controls};
+use super::names::encode;
+use super::sockets::{Socket, SocketState};
+use super::transfer::{Control, MessageFlags, Outgoing, Received, parse_controls};
+use crate::linux::calls::arguments::Buffers;
+use crate::linux::calls::descriptors::ObjectId;
+use crate::linux::calls::poll::{
+    CLOSED, Events, FAILED, READ_CLOSED, READABLE, WRITABLE, events_if,
+};
 use crate::linux::{CallResult, Kernel, emit, fail, unsupported};
 use crate::packet::Marks;
 use crate::{Output, Packet};

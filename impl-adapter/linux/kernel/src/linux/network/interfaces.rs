@@ -114,7 +114,7 @@ impl Kernel {
 
     /// Answers a command about one interface.
     fn describe_interface(&self, interface: Interface, command: u64) -> CallResult<Request> {
-        let encode = |ip: Ipv4Addr| crate::linux::names::encode(libc::AF_INET, (ip, 0).into());
+        let encode = |ip: Ipv4Addr| super::names::encode(libc::AF_INET, (ip, 0).into());
         let value = match command {
             libc::SIOCGIFNAME | libc::SIOCGIFINDEX => bytes_of(&(interface as i32)).into(),
             libc::SIOCGIFFLAGS => bytes_of(&(interface.flags() as u16)).into(),

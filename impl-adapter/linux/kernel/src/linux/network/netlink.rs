@@ -2,11 +2,11 @@
 //! `getifaddrs` and Go's `net.Interfaces` ask them.
 
 use super::interfaces::{GATEWAY, Interface, QUEUE_LENGTH};
-use crate::linux::arguments::Buffers;
-use crate::linux::descriptors::ObjectId;
-use crate::linux::poll::READABLE;
-use crate::linux::sockets::SocketState;
-use crate::linux::transfer::{MessageFlags, Outgoing, Received};
+use super::sockets::SocketState;
+use super::transfer::{MessageFlags, Outgoing, Received};
+use crate::linux::calls::arguments::Buffers;
+use crate::linux::calls::descriptors::ObjectId;
+use crate::linux::calls::poll::READABLE;
 use crate::linux::{CallResult, Interruption, Kernel, fail};
 use libc::*;
 use schism_linux_trap::{Errno, Plain, bytes_of, from_bytes, plain_struct};

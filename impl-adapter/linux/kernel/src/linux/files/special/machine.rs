@@ -3,13 +3,13 @@
 
 use super::sockets::{self, Protocol};
 use super::{Special, below, directory, text};
-use crate::linux::clock::Clock;
+use crate::linux::calls::clock::Clock;
+use crate::linux::calls::memory::MEMORY_SIZE;
+use crate::linux::calls::system::{CLOCK_TICK, PROCESSORS, RELEASE};
 use crate::linux::files::inotify::EVENTS_MAX;
-use crate::linux::memory::MEMORY_SIZE;
 use crate::linux::network::interfaces::{GATEWAY, Interface};
-use crate::linux::options::BUFFER_SIZE_MAX;
-use crate::linux::system::{CLOCK_TICK, PROCESSORS, RELEASE};
-use crate::linux::tcp::BUFFER_SIZE;
+use crate::linux::network::options::BUFFER_SIZE_MAX;
+use crate::linux::network::tcp::BUFFER_SIZE;
 use crate::linux::{Kernel, Random, SECOND};
 use Content::{Computed, Fixed, Tree};
 use libc::{AF_INET, AF_INET6};

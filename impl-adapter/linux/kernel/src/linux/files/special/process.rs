@@ -3,13 +3,13 @@
 use super::machine::{MOUNTS, lines};
 use super::{Special, directory, text};
 use crate::linux::Kernel;
-use crate::linux::address_space::Region;
-use crate::linux::descriptors::Descriptor;
-use crate::linux::memory::MEMORY_SIZE;
-use crate::linux::processes::{Id, Process};
-use crate::linux::scheduling::Scheduling;
-use crate::linux::system::{CLOCK_TICK, Limit};
-use crate::linux::threads::Thread;
+use crate::linux::calls::address_space::Region;
+use crate::linux::calls::descriptors::Descriptor;
+use crate::linux::calls::memory::MEMORY_SIZE;
+use crate::linux::calls::processes::{Id, Process};
+use crate::linux::calls::scheduling::Scheduling;
+use crate::linux::calls::system::{CLOCK_TICK, Limit};
+use crate::linux::calls::threads::Thread;
 use schism_linux_trap::PAGE;
 use std::os::unix::ffi::OsStrExt;
 

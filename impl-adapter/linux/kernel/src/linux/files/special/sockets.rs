@@ -3,9 +3,9 @@
 
 use super::machine::lines;
 use crate::linux::Kernel;
-use crate::linux::credentials::USER;
-use crate::linux::sockets::{Socket, SocketState};
-use crate::linux::tcp::statistics::State;
+use crate::linux::calls::credentials::USER;
+use crate::linux::network::sockets::{Socket, SocketState};
+use crate::linux::network::tcp::statistics::State;
 use libc::AF_INET;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

@@ -1,0 +1,83 @@
+//! Interrupts a thread that waits in a loop which changes memory, after the same number of rounds in each run.
+//!
+//! Such a loop shows only when it reaches the limit for computing, after a number of rounds that depends on the real
+//! processor. So the kernel then only reports a place in the loop, and gives up. The test repeats the life with the
+//! list of all such loops. A thread that goes on from the same call now meets a breakpoint at that place.
+
+use super::loops::NoLoop;
+use crate::EndlessLoop;
+use crate::linux::Kernel;
+use crate::linux::debug::breakpoints::BREAKPOINT;
+use schism_linux_trap::{PAGE, Pointer, Trap};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+/// The place in a loop must be reached in each of these parts, with this number of instructions.
+const PARTS: usize = 4;
+const PART_LENGTH: usize = 8192;
+
+impl Kernel {
+    /// Identifies the call after which the running thread goes on. Stacks of threads differ only in their pages.
+    pub(crate) fn origin(&mut self) -> [u64; 2] {
+        let thread = self.threads.current();
+        let registers = &thread.context.registers;
+        *thread.origin.get_or_insert([registers.rip, registers.rsp % PAGE])
+    }
+
+    /// The loops that the running thread may reach before its next call.
+    pub(crate) fn expected_loops(&mut self) -> Vec<EndlessLoop> {
+        let origin = self.origin();
+        let fits = |known: &&EndlessLoop| {
+            let place = Pointer::<u8>::new(known.place);
+            // After a signal handler, a thread goes on in its loop.
+            (known.origin == origin || known.place == origin[0])
+                && known.limit == self.boot.limits.computing
+                && self.space.region_at(place).is_some_and(|region| !region.is_shared)
+                && self.read_code(known.place) == Some(known.code)
+        };
+        self.endless_loops.iter().filter(fits).cloned().collect()
+    }
+
+    /// Resumes the running thread. Returns `None` if it has reached the place of one of these loops.
+    pub(crate) fn resume_until(&mut self, loops: &[EndlessLoop]) -> Option<Trap> {
+        let places: Vec<u64> = loops.iter().map(|known| known.place).collect();
+        let is_at_place = |address: u64| places.contains(&address);
+        if is_at_place(self.threads.current().context.registers.rip) {
+            return Some(self.run_code(true, &[]));
+        }
+        // After an error, the loop reaches the limit again.
+        loops.iter().for_each(|it| _ = self.write_code(Pointer::new(it.place), &[BREAKPOINT]));
+        let trap = self.resume_or_count(&places);
+        loops.iter().for_each(|it| _ = self.write_code(Pointer::new(it.place), &it.code[..1]));
+        let registers = &mut self.threads.current().context.registers;
+        match trap {
+            Trap::Fault(fault)
+                if fault.signal == libc::SIGTRAP && is_at_place(registers.rip - 1) =>
+            {
+                registers.rip -= 1;
+                None
+            }
+            // A tick or a step can stop there, too, and that round must count.
+            Trap::Tick | Trap::Step if is_at_place(registers.rip) => None,
+            trap => Some(trap),
+        }
+    }
+
+    /// Finds the first instruction of the outermost function that the running thread repeats. That does not depend
+    /// on the round in which the search begins.
+    pub(crate) fn find_endless_loop(&mut self) -> Result<EndlessLoop, NoLoop> {
+        let mut repeated: Option<BTreeSet<(Reverse<u64>, u64)>> = None;
+        for _ in 0..PARTS {
+            let mut reached = BTreeSet::new();
+            for _ in 0..PART_LENGTH {
+                self.step_thread()?;
+                let registers = &self.threads.current().context.registers;
+                reached.insert((Reverse(registers.rsp), registers.rip));
+            }
+            repeated = Some(repeated.map_or_else(|| reached.clone(), |before| &before & &reached));
+        }
+        let (_, place) = repeated.and_then(|mut it| it.pop_first()).ok_or(NoLoop::Progress)?;
+        let code = self.read_code(place).ok_or(NoLoop::Progress)?;
+        Ok(EndlessLoop { origin: self.origin(), limit: self.boot.limits.computing, place, code })
+    }
+}
