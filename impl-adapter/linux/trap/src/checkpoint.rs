@@ -51,7 +51,8 @@ impl Checkpoint {
         let host = runner.host();
         let checkpoint = Box::leak(Box::new(Checkpoint { runner, host, image, descriptors, kept }));
         // SAFETY: the action returns in this host.
-        match unsafe { host::park(checkpoint.image.as_raw_fd() as u64, copy_out) } {
+        match unsafe { crate::arch::assembly::park(checkpoint.image.as_raw_fd() as u64, copy_out) }
+        {
             0 => {
                 // SAFETY: the memory was just saved or restored.
                 unsafe { checkpoint.restore_descriptors() }.unwrap_or_else(|error| {
@@ -82,7 +83,7 @@ impl Checkpoint {
         }
         self.runner.enter(self.host);
         // SAFETY: the copy holds this host's turn, and the stack that `save` has parked.
-        unsafe { host::park(self.image.as_raw_fd() as u64, copy_in) };
+        unsafe { crate::arch::assembly::park(self.image.as_raw_fd() as u64, copy_in) };
         unreachable!("the kernel continues in `save`")
     }
 
@@ -126,7 +127,7 @@ impl SavedDescriptor {
         let number = self.number as u64;
         // SAFETY: the owner of the number keeps an open descriptor.
         unsafe {
-            call_linux(libc::SYS_dup2, &[file.as_raw_fd() as u64, number]).and_then(|_| {
+            call_linux(crate::arch::SYS_dup2, &[file.as_raw_fd() as u64, number]).and_then(|_| {
                 let seek = |position| call_linux(SYS_lseek, &[number, position, SEEK_SET as u64]);
                 self.position.map_or(Ok(0), seek)
             })

@@ -4,6 +4,7 @@
 //! The standard library keeps one hook, and cannot tell who replaces it. So `set_hook` and `take_hook` are
 //! overwritten with jumps to functions that keep the program's hook here. The real hook calls that one.
 
+use crate::arch::assembly::{Jump, jump_to};
 use crate::{PAGE, check};
 use std::io;
 use std::panic::{self, PanicHookInfo};
@@ -74,18 +75,16 @@ fn replace_program_hook(hook: Option<Hook>) -> Option<Hook> {
 /// Writes a jump over the start of a function.
 ///
 /// # Safety
-/// Both functions must have the same signature. The first must have 12 bytes, and no thread may be in it.
+/// Both functions must have the same signature. The first must be as long as a [`Jump`], and no thread may be in it.
 unsafe fn redirect(function: *const (), replacement: *const ()) -> io::Result<()> {
     use libc::{PROT_EXEC, PROT_READ, PROT_WRITE};
-    // mov rax, replacement; jmp rax
-    let mut jump = [0x48, 0xb8, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xe0];
-    jump[2..10].copy_from_slice(&(replacement as u64).to_le_bytes());
+    let jump = jump_to(replacement as u64);
     let page = (function as u64 / PAGE * PAGE) as *mut libc::c_void;
     let size = (function as u64 % PAGE) as usize + jump.len();
     // SAFETY: the caller vouches for the code, and its pages stay executable.
     unsafe {
         check(libc::mprotect(page, size, PROT_READ | PROT_WRITE | PROT_EXEC))?;
-        (function as *mut [u8; 12]).write_volatile(jump);
+        (function as *mut Jump).write_volatile(jump);
         check(libc::mprotect(page, size, PROT_READ | PROT_EXEC))
     }
 }

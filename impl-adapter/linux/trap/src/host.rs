@@ -1,6 +1,7 @@
 //! The real processes of one machine, one for each address space of its programs. They share the
 //! kernel's memory, its stack and its descriptors. One of them runs the kernel, and the others wait.
 
+use crate::arch::assembly::park;
 use crate::{Errno, PROGRAM_AREA, Runner, TICK_MILLISECONDS, call_linux, dispatch_calls_outside};
 use libc::{SYS_futex, SYS_prctl, pid_t};
 use std::sync::atomic::{AtomicI32, AtomicU64, Ordering::SeqCst};
@@ -9,8 +10,6 @@ use std::sync::atomic::{AtomicI32, AtomicU64, Ordering::SeqCst};
 static RUNNING: AtomicI32 = AtomicI32::new(0);
 /// The top of a stack that each host has for itself, at the same address.
 pub(crate) static PRIVATE_STACK: AtomicU64 = AtomicU64::new(0);
-/// The stack pointer of the kernel while it moves.
-static PARKED_STACK: AtomicU64 = AtomicU64::new(0);
 
 /// A real process that holds the memory of a program.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -167,7 +166,7 @@ fn has_ended(process: pid_t) -> bool {
         call_linux(libc::SYS_pidfd_open, &[process as u64, 0]).is_ok_and(|descriptor| {
             let mut entry =
                 libc::pollfd { fd: descriptor as i32, events: libc::POLLIN, revents: 0 };
-            let count = call_linux(libc::SYS_poll, &[&raw mut entry as u64, 1, 0]);
+            let count = call_linux(crate::arch::SYS_poll, &[&raw mut entry as u64, 1, 0]);
             call_linux(libc::SYS_close, &[descriptor]).and(count) == Ok(1)
         })
     }
@@ -184,26 +183,4 @@ pub(crate) fn abort(message: &str) -> ! {
             let _ = call_linux(libc::SYS_kill, &[0, libc::SIGKILL as u64]);
         }
     }
-}
-
-/// Calls `action` on the private stack. Then continues the kernel where it was parked last, in any host.
-///
-/// # Safety
-/// The action must return only in the host that has the turn.
-#[unsafe(naked)]
-pub(crate) unsafe extern "C" fn park(
-    argument: u64,
-    action: unsafe extern "C" fn(u64) -> i64,
-) -> i64 {
-    std::arch::naked_asm!(
-        ".irp register, rbx, rbp, r12, r13, r14, r15", "push \\register", ".endr",
-        "mov [rip + {parked}], rsp",
-        "mov rsp, [rip + {private}]",
-        "call rsi",
-        "mov rsp, [rip + {parked}]",
-        ".irp register, r15, r14, r13, r12, rbp, rbx", "pop \\register", ".endr",
-        "ret",
-        parked = sym PARKED_STACK,
-        private = sym PRIVATE_STACK,
-    )
 }

@@ -31,9 +31,10 @@ mod template;
 
 pub use allocator::ExceptInKernels;
 pub use arch::code_buffer::{CodeBuffer, CopiedCode, UsedState};
-pub use arch::context::{Context, Fault, Registers, TICK_MILLISECONDS, Trap, jump_to_kernel};
+pub use arch::context::{Context, Fault, TICK_MILLISECONDS, Trap, jump_to_kernel};
 pub use arch::counter::{MachinePipe, allow_counter_traps};
 pub use arch::cpuid::share_traps;
+pub use arch::registers::Registers;
 pub use checkpoint::{Checkpoint, copy_content};
 pub use host::Host;
 pub use memory::{
@@ -43,7 +44,7 @@ pub use runner::Runner;
 pub use sharing::{allows_checkpoints, map_constant_file};
 pub use template::{ProcessGroup, Template, ignoring_interrupts, set_patient};
 
-use std::arch::naked_asm;
+use arch::assembly::{exempt_address, load_arguments};
 use std::io;
 use std::marker::PhantomData;
 use std::ops::Range;
@@ -69,32 +70,6 @@ unsafe fn call_linux(number: i64, arguments: &[u64]) -> Result<u64, Errno> {
     // SAFETY: the caller vouches for the arguments.
     let result = unsafe { load_arguments(number, &all) };
     if matches!(result, -4095..0) { Err(-result as Errno) } else { Ok(result as u64) }
-}
-
-#[unsafe(naked)]
-unsafe extern "C" fn load_arguments(number: i64, arguments: &[u64; 6]) -> i64 {
-    naked_asm!(
-        "mov rax, rdi",
-        "mov rdi, [rsi]",
-        "mov rdx, [rsi + 16]",
-        "mov r10, [rsi + 24]",
-        "mov r8, [rsi + 32]",
-        "mov r9, [rsi + 40]",
-        "mov rsi, [rsi + 8]",
-        "jmp {}",
-        sym system_call,
-    )
-}
-
-/// The one instruction of [`call_linux`]. A seccomp filter recognises it by its address.
-#[unsafe(naked)]
-unsafe extern "C" fn system_call() {
-    naked_asm!("syscall", "ret")
-}
-
-/// The address that Linux reports for the calls of [`call_linux`].
-fn exempt_address() -> u64 {
-    system_call as *const () as u64 + 2
 }
 
 /// Turns this thread's system calls into `SIGSYS`, apart from those at these addresses. `None` ends that.

@@ -1,6 +1,7 @@
 //! The memory of the program. It lies in a range of addresses that holds nothing of the kernel, and each
 //! access is checked. So a wrong pointer gives `EFAULT`, as in Linux.
 
+use crate::arch::assembly::copy_until_fault;
 use crate::{Errno, OneThread, call_linux, host};
 use libc::{EFAULT, MAP_ANONYMOUS, MAP_FIXED, MAP_NORESERVE, MAP_PRIVATE, MAP_SHARED};
 use std::marker::PhantomData;
@@ -366,16 +367,4 @@ fn checked<T>(pointer: Pointer<T>, length: usize) -> Result<*mut u8, Errno> {
 unsafe fn copy(to: *mut u8, from: *const u8, length: usize) -> Result<(), Errno> {
     // SAFETY: a fault only ends the copy.
     if unsafe { copy_until_fault(to, from, 0, length) } == 0 { Ok(()) } else { Err(EFAULT) }
-}
-
-/// Returns the number of bytes that are left. After a fault, the signal handler skips the first
-/// instruction. The third parameter only puts `length` into `rcx`.
-#[unsafe(naked)]
-pub(crate) unsafe extern "C" fn copy_until_fault(
-    to: *mut u8,
-    from: *const u8,
-    unused: usize,
-    length: usize,
-) -> usize {
-    std::arch::naked_asm!("rep movsb", "mov rax, rcx", "ret")
 }

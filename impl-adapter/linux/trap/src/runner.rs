@@ -1,11 +1,12 @@
 //! The process of a kernel. It is a copy of the running executable, in which a constructor takes over
 //! before `main` and before the constructors of the application.
 
-use crate::arch::{code_buffer, context, cpuid};
+use crate::arch::assembly::run_on_stack;
+use crate::arch::{code_buffer, context};
 use crate::memory::{DATA_AREAS, HAS_DATA_AREAS};
 use crate::template::{FOLDER_VARIABLE, Reply, TEMPLATE_NAME};
 use crate::{
-    Host, Memory, OneThread, PAGE, PROGRAM_AREA, allocator, call_linux, check, descriptors,
+    Host, Memory, OneThread, PAGE, PROGRAM_AREA, allocator, arch, call_linux, check, descriptors,
     filter_calls, guest, host, sharing,
 };
 use libc::{c_char, c_int};
@@ -73,19 +74,12 @@ unsafe extern "C" fn take_over(count: c_int, arguments: Arguments, environment: 
             allocator::switch_to_libc();
             let stack = prepare(signal_stack.as_mut_ptr().cast())
                 .unwrap_or_else(|reason| Runner(PhantomData).refuse(&reason));
-            std::arch::asm!(
-                "sub rsp, 256", "and rsp, -16", "mov [{private}], rsp", "mov rsp, {stack}", "call {run}",
-                private = in(reg) host::PRIVATE_STACK.as_ptr(),
-                stack = in(reg) stack,
-                run = sym run_kernel,
-                in("rdi") anchor().wrapping_add_signed(offset.into()),
-                options(noreturn),
-            )
+            run_on_stack(stack, anchor().wrapping_add_signed(offset.into()))
         }
     }
 }
 
-unsafe extern "C" fn run_kernel(kernel: u64) -> ! {
+pub(crate) unsafe extern "C" fn run_kernel(kernel: u64) -> ! {
     std::panic::set_hook(Box::new(|info| host::abort(&format!("the simulated kernel {info}\n"))));
     // SAFETY: this is the address of the function that `Template::spawn` got.
     unsafe { std::mem::transmute::<u64, fn(Runner)>(kernel)(Runner(PhantomData)) };
@@ -97,7 +91,6 @@ unsafe extern "C" fn run_kernel(kernel: u64) -> ! {
 /// # Safety
 /// Nothing may own a descriptor yet, and the signal stack must stay valid.
 unsafe fn prepare(signal_stack: *mut u8) -> Result<u64, String> {
-    const HWCAP2_FSGSBASE: u64 = 2;
     let map = |address: u64, size: u64, protection: c_int, flags: c_int| {
         let flags = flags | libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE;
         // SAFETY: the flags never replace a mapping.
@@ -120,18 +113,15 @@ unsafe fn prepare(signal_stack: *mut u8) -> Result<u64, String> {
         Ok(guard)
     });
     let stack = guard.map_err(|_| "there is no memory")? + PAGE + KERNEL_STACK_SIZE;
+    arch::check_processor()?;
     // SAFETY: the caller vouches for the descriptors and the stack. The process has not forked yet.
     unsafe {
-        if libc::getauxval(libc::AT_HWCAP2) & HWCAP2_FSGSBASE == 0 {
-            return Err("the processor or Linux lacks the feature FSGSBASE".to_owned());
-        }
         configure_process(signal_stack)
             .map_err(|error| format!("Linux has refused a setting of the process: {error}"))?;
         host::begin_machine()
             .map_err(|_| "syscall user dispatch is missing; it came with Linux 5.11")?;
     }
-    cpuid::trap_in_host(true);
-    cpuid::cache_usual_answers();
+    arch::hide_processor();
     code_buffer::map();
     // A second guard: even a mistake in the kernel opens no socket, and starts no real program or thread.
     let calls = [
@@ -148,7 +138,7 @@ unsafe fn prepare(signal_stack: *mut u8) -> Result<u64, String> {
 }
 
 /// # Safety
-/// As for [`prepare`]. The processor must have the feature FSGSBASE.
+/// As for [`prepare`]. The processor must have passed [`arch::check_processor`].
 unsafe fn configure_process(signal_stack: *mut u8) -> io::Result<()> {
     // SAFETY: the caller vouches for the descriptors and the stack. The other calls only change settings.
     unsafe {
@@ -164,7 +154,7 @@ unsafe fn configure_process(signal_stack: *mut u8) -> io::Result<()> {
         // Each huge page would be cleared or copied for each life of a node.
         check(libc::prctl(libc::PR_SET_THP_DISABLE, 1_u64, 0_u64, 0_u64, 0_u64))?;
         context::install_handlers(signal_stack, SIGNAL_STACK_SIZE)?;
-        check(libc::prctl(libc::PR_SET_TSC, libc::PR_TSC_SIGSEGV as u64))?;
+        arch::trap_counter()?;
     }
     drop_privileges()
 }

@@ -144,7 +144,7 @@ pub(crate) fn share_kernel(_: Runner) -> io::Result<()> {
         page_map: File::open("/proc/self/pagemap")?,
     };
     // SAFETY: the action returns in this host.
-    match unsafe { host::park(&raw const plan as u64, replace_all) } {
+    match unsafe { crate::arch::assembly::park(&raw const plan as u64, replace_all) } {
         0 => Ok(()),
         error => Err(io::Error::from_raw_os_error(error as Errno)),
     }
@@ -221,8 +221,8 @@ const fn is_used(entry: u64) -> bool {
 /// # Safety
 /// The arguments must be valid for the call.
 pub(crate) unsafe fn serve_allocator(registers: &Registers) -> u64 {
-    let Registers { rax: number, rdi: address, rsi: length, rdx: third, r10: flags, .. } =
-        *registers;
+    let (number, [address, length, third, flags, ..]) =
+        (registers.call_number(), registers.arguments());
     let length = length.next_multiple_of(PAGE);
     let discard = |advice: i32| {
         // SAFETY: the allocator has given up the content.

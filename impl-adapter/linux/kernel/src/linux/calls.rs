@@ -47,7 +47,7 @@ pub(super) mod threads;
 pub(super) mod timers;
 
 use super::files::{AtFlags, Position, WORKING_DIRECTORY as HERE, WriteFlags};
-use super::{CallResult, Interruption, Kernel, emit, fail};
+use super::{CallResult, Interruption, Kernel, arch, emit, fail};
 use crate::Output;
 use arguments::{Buffer, Call, Handler};
 use clock::{TimerFlags, Timespec, Timeval};
@@ -85,7 +85,7 @@ const EMPTY: AtFlags = AtFlags::EMPTY_PATH;
 
 impl Kernel {
     pub(super) fn dispatch(&mut self, call: &Call) -> CallResult<u64> {
-        if !matches!(call.number, SYS_unlink | SYS_unlinkat) {
+        if !matches!(call.number, arch::SYS_unlink | SYS_unlinkat) {
             self.verify_last_status();
         }
         time_call(self, call)
@@ -124,7 +124,7 @@ fn time_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_clock_gettime => fn sys_clock_gettime,
         SYS_clock_getres => fn sys_clock_getres,
         SYS_gettimeofday => fn sys_gettimeofday,
-        SYS_time => fn sys_time,
+        arch::SYS_time => fn sys_time,
         SYS_clock_settime => fn sys_clock_settime,
         SYS_settimeofday => fn sys_settimeofday,
         SYS_clock_nanosleep => fn sys_clock_nanosleep,
@@ -132,7 +132,7 @@ fn time_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_timerfd_create => fn sys_timerfd_create,
         SYS_timerfd_settime => fn sys_timerfd_settime,
         SYS_timerfd_gettime => (timer, old) kernel.sys_timerfd_settime(timer, TimerFlags::NONE, Pointer::NULL, required(old)),
-        SYS_alarm => fn sys_alarm,
+        arch::SYS_alarm => fn sys_alarm,
         SYS_setitimer => fn sys_setitimer,
         SYS_getitimer => (which, old) kernel.sys_setitimer(which, Pointer::NULL, required(old)),
         SYS_timer_create => fn sys_timer_create,
@@ -169,25 +169,25 @@ fn descriptor_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_close => fn close_and_linger,
         SYS_close_range => fn sys_close_range,
         SYS_dup => (old) kernel.duplicate(old, 0, OpenFlags::NONE),
-        SYS_dup2 => fn sys_dup2,
+        arch::SYS_dup2 => fn sys_dup2,
         SYS_dup3 => fn sys_dup3,
         SYS_fcntl => fn sys_fcntl,
         SYS_ioctl => fn sys_ioctl,
-        SYS_pipe => (result) kernel.sys_pipe2(result, OpenFlags::NONE),
+        arch::SYS_pipe => (result) kernel.sys_pipe2(result, OpenFlags::NONE),
         SYS_pipe2 => fn sys_pipe2,
-        SYS_eventfd => (value) kernel.sys_eventfd2(value, CounterFlags::NONE),
+        arch::SYS_eventfd => (value) kernel.sys_eventfd2(value, CounterFlags::NONE),
         SYS_eventfd2 => fn sys_eventfd2,
 
-        SYS_epoll_create => (size: i32) if size > 0 { kernel.sys_epoll_create1(OpenFlags::NONE) } else { fail(EINVAL) },
+        arch::SYS_epoll_create => (size: i32) if size > 0 { kernel.sys_epoll_create1(OpenFlags::NONE) } else { fail(EINVAL) },
         SYS_epoll_create1 => fn sys_epoll_create1,
         SYS_epoll_ctl => fn sys_epoll_ctl,
-        SYS_epoll_wait => (epoll, list, size, time) kernel.wait_for_epoll(epoll, list, size, milliseconds(time), Pointer::NULL),
+        arch::SYS_epoll_wait => (epoll, list, size, time) kernel.wait_for_epoll(epoll, list, size, milliseconds(time), Pointer::NULL),
         SYS_epoll_pwait => (epoll, list, size, time, mask) kernel.wait_for_epoll(epoll, list, size, milliseconds(time), mask),
         SYS_epoll_pwait2 => (epoll, list, size, time, mask)
             kernel.wait_for_epoll(epoll, list, size, kernel.read_timeout(time, None)?, mask),
-        SYS_poll => (list, length, time) kernel.poll(list, length, milliseconds(time), Pointer::NULL),
+        arch::SYS_poll => (list, length, time) kernel.poll(list, length, milliseconds(time), Pointer::NULL),
         SYS_ppoll => (list, length, time, mask) kernel.poll(list, length, kernel.read_timeout(time, None)?, mask),
-        SYS_select => fn sys_select,
+        arch::SYS_select => fn sys_select,
         SYS_pselect6 => fn sys_pselect6,
 
         SYS_socket => fn sys_socket,
@@ -217,8 +217,8 @@ fn file_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
     table! { kernel, call, else process_call;
         SYS_openat => fn sys_openat,
         SYS_openat2 => fn sys_openat2,
-        SYS_open => (path, flags, mode) kernel.sys_openat(HERE, path, flags, mode),
-        SYS_creat => (path, mode) kernel.sys_openat(HERE, path, creating, mode),
+        arch::SYS_open => (path, flags, mode) kernel.sys_openat(HERE, path, flags, mode),
+        arch::SYS_creat => (path, mode) kernel.sys_openat(HERE, path, creating, mode),
         SYS_memfd_create => fn sys_memfd_create,
         SYS_lseek => (file, offset, origin) kernel.seek(kernel.descriptors.find(file)?, offset, origin),
         SYS_truncate => fn sys_truncate,
@@ -229,7 +229,7 @@ fn file_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_sync_file_range | SYS_fadvise64 => fn take_hint,
         SYS_readahead => fn sys_readahead,
         SYS_flock => fn sys_flock,
-        SYS_inotify_init => () kernel.sys_inotify_init1(OpenFlags::NONE),
+        arch::SYS_inotify_init => () kernel.sys_inotify_init1(OpenFlags::NONE),
         SYS_inotify_init1 => fn sys_inotify_init1,
         SYS_inotify_add_watch => fn sys_inotify_add_watch,
         SYS_inotify_rm_watch => fn sys_inotify_rm_watch,
@@ -239,50 +239,50 @@ fn file_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_io_getevents => fn sys_io_getevents,
 
         SYS_mkdirat => fn sys_mkdirat,
-        SYS_mkdir => (path, mode) kernel.sys_mkdirat(HERE, path, mode),
+        arch::SYS_mkdir => (path, mode) kernel.sys_mkdirat(HERE, path, mode),
         SYS_mknodat => fn sys_mknodat,
-        SYS_mknod => (path, mode) kernel.sys_mknodat(HERE, path, mode),
+        arch::SYS_mknod => (path, mode) kernel.sys_mknodat(HERE, path, mode),
         SYS_symlinkat => fn sys_symlinkat,
-        SYS_symlink => (target, path) kernel.sys_symlinkat(target, HERE, path),
+        arch::SYS_symlink => (target, path) kernel.sys_symlinkat(target, HERE, path),
         SYS_linkat => fn sys_linkat,
-        SYS_link => (old, new) kernel.sys_linkat(HERE, old, HERE, new, NONE),
+        arch::SYS_link => (old, new) kernel.sys_linkat(HERE, old, HERE, new, NONE),
         SYS_unlinkat => fn sys_unlinkat,
-        SYS_unlink => (path) kernel.sys_unlinkat(HERE, path, NONE),
-        SYS_rmdir => (path) kernel.sys_unlinkat(HERE, path, AtFlags::REMOVE_DIRECTORY),
+        arch::SYS_unlink => (path) kernel.sys_unlinkat(HERE, path, NONE),
+        arch::SYS_rmdir => (path) kernel.sys_unlinkat(HERE, path, AtFlags::REMOVE_DIRECTORY),
         SYS_renameat2 => fn sys_renameat2,
         SYS_renameat => (from, old, to, new) kernel.sys_renameat2(from, old, to, new, 0),
-        SYS_rename => (old, new) kernel.sys_renameat2(HERE, old, HERE, new, 0),
+        arch::SYS_rename => (old, new) kernel.sys_renameat2(HERE, old, HERE, new, 0),
         SYS_readlinkat => fn sys_readlinkat,
-        SYS_readlink => (path, buffer, size) kernel.sys_readlinkat(HERE, path, buffer, size),
+        arch::SYS_readlink => (path, buffer, size) kernel.sys_readlinkat(HERE, path, buffer, size),
         SYS_getdents64 => (directory, buffer, size) kernel.pass_entries(directory, buffer, size, false),
-        SYS_getdents => (directory, buffer, size) kernel.pass_entries(directory, buffer, size, true),
+        arch::SYS_getdents => (directory, buffer, size) kernel.pass_entries(directory, buffer, size, true),
         SYS_getcwd => fn sys_getcwd,
         SYS_chroot => (path) kernel.find_directory(HERE, path, NONE).and_then(|_| refuse_new_root(kernel)),
         SYS_chdir => (path) kernel.change_directory(HERE, path, NONE),
         SYS_fchdir => (directory) kernel.change_directory(open(directory)?, NO_PATH, EMPTY),
 
         SYS_newfstatat => fn sys_newfstatat,
-        SYS_stat => (path, result) kernel.sys_newfstatat(HERE, path, result, NONE),
-        SYS_lstat => (path, result) kernel.sys_newfstatat(HERE, path, result, AtFlags::NO_FOLLOW),
+        arch::SYS_stat => (path, result) kernel.sys_newfstatat(HERE, path, result, NONE),
+        arch::SYS_lstat => (path, result) kernel.sys_newfstatat(HERE, path, result, AtFlags::NO_FOLLOW),
         SYS_fstat => (file, result) kernel.sys_newfstatat(open(file)?, NO_PATH, result, EMPTY),
         SYS_statx => fn sys_statx,
         SYS_statfs => (path, result) kernel.describe_disk(HERE, path, NONE, result),
         SYS_fstatfs => (file, result) kernel.describe_disk(open(file)?, NO_PATH, EMPTY, result),
         SYS_faccessat2 => fn sys_faccessat2,
         SYS_faccessat => (directory, path, wanted) kernel.sys_faccessat2(directory, path, wanted, NONE),
-        SYS_access => (path, wanted) kernel.sys_faccessat2(HERE, path, wanted, NONE),
+        arch::SYS_access => (path, wanted) kernel.sys_faccessat2(HERE, path, wanted, NONE),
         SYS_fchmodat2 => fn change_mode,
         SYS_fchmodat => (directory, path, mode) kernel.change_mode(directory, path, mode, NONE),
-        SYS_chmod => (path, mode) kernel.change_mode(HERE, path, mode, NONE),
+        arch::SYS_chmod => (path, mode) kernel.change_mode(HERE, path, mode, NONE),
         SYS_fchmod => (file, mode) kernel.change_mode(open(file)?, NO_PATH, mode, EMPTY),
         SYS_fchownat => fn sys_fchownat,
-        SYS_chown => (path, user, group) kernel.sys_fchownat(HERE, path, user, group, NONE),
-        SYS_lchown => (path, user, group) kernel.sys_fchownat(HERE, path, user, group, AtFlags::NO_FOLLOW),
+        arch::SYS_chown => (path, user, group) kernel.sys_fchownat(HERE, path, user, group, NONE),
+        arch::SYS_lchown => (path, user, group) kernel.sys_fchownat(HERE, path, user, group, AtFlags::NO_FOLLOW),
         SYS_fchown => (file, user, group) kernel.sys_fchownat(open(file)?, NO_PATH, user, group, EMPTY),
         SYS_utimensat => fn sys_utimensat,
-        SYS_futimesat => (directory, path, times) kernel.set_times(directory, path, read_times(kernel, times)?, NONE),
-        SYS_utimes => (path, times) kernel.set_times(HERE, path, read_times(kernel, times)?, NONE),
-        SYS_utime => (path, seconds) kernel.set_times(HERE, path, read_seconds(kernel, seconds)?, NONE),
+        arch::SYS_futimesat => (directory, path, times) kernel.set_times(directory, path, read_times(kernel, times)?, NONE),
+        arch::SYS_utimes => (path, times) kernel.set_times(HERE, path, read_times(kernel, times)?, NONE),
+        arch::SYS_utime => (path, seconds) kernel.set_times(HERE, path, read_seconds(kernel, seconds)?, NONE),
     }
 }
 
@@ -344,8 +344,8 @@ fn process_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_semctl => fn sys_semctl,
 
         SYS_clone => fn sys_clone,
-        SYS_fork => () fork(kernel, CloneFlags::NONE),
-        SYS_vfork => () fork(kernel, CloneFlags::MEMORY | CloneFlags::VFORK),
+        arch::SYS_fork => () fork(kernel, CloneFlags::NONE),
+        arch::SYS_vfork => () fork(kernel, CloneFlags::MEMORY | CloneFlags::VFORK),
         SYS_execveat => fn sys_execveat,
         SYS_execve => (path, arguments, variables) kernel.sys_execveat(HERE, path, arguments, variables, AtFlags::NONE),
         SYS_exit => fn sys_exit,
@@ -360,7 +360,7 @@ fn process_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_gettid => () Ok(kernel.threads.current().id),
         SYS_getpid => () Ok(kernel.processes.current().id),
         SYS_getppid => () Ok(kernel.processes.current().parent),
-        SYS_getpgrp => () Ok(kernel.processes.current().group),
+        arch::SYS_getpgrp => () Ok(kernel.processes.current().group),
         SYS_getpgid => (id: Id) Ok(if kernel.is_unseen_init(id) { id } else { kernel.processes.find(id)?.group }),
         SYS_getsid => (id: Id) Ok(if kernel.is_unseen_init(id) { id } else { kernel.processes.find(id)?.session }),
         SYS_setpgid => fn sys_setpgid,
@@ -371,11 +371,11 @@ fn process_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_rt_sigreturn => fn sys_rt_sigreturn,
         SYS_rt_sigpending => fn sys_rt_sigpending,
         SYS_rt_sigsuspend => fn sys_rt_sigsuspend,
-        SYS_pause => () kernel.sys_rt_sigsuspend(Pointer::NULL),
+        arch::SYS_pause => () kernel.sys_rt_sigsuspend(Pointer::NULL),
         SYS_rt_sigtimedwait => fn sys_rt_sigtimedwait,
         SYS_sigaltstack => fn sys_sigaltstack,
         SYS_signalfd4 => fn sys_signalfd4,
-        SYS_signalfd => (old, set, size) kernel.sys_signalfd4(old, set, size, OpenFlags::NONE),
+        arch::SYS_signalfd => (old, set, size) kernel.sys_signalfd4(old, set, size, OpenFlags::NONE),
         SYS_kill => fn sys_kill,
         SYS_tgkill => (process, thread, signal) kernel.kill_thread(Some(process), thread, signal),
         SYS_tkill => (thread, signal) kernel.kill_thread(None, thread, signal),
@@ -430,7 +430,7 @@ fn system_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_ioprio_set => fn sys_ioprio_set,
         SYS_membarrier => fn sys_membarrier,
         SYS_prctl => fn sys_prctl,
-        SYS_arch_prctl => fn sys_arch_prctl,
+        arch::SYS_arch_prctl => fn sys_arch_prctl,
     }
 }
 

@@ -1,5 +1,6 @@
 //! Checks hiqlite: SQLite on openraft 0.9, with TLS and a log in mapped files.
 
+#[expect(dead_code, reason = "this test replays no schedule")]
 mod common;
 
 use published_services::on_hiqlite::Member;

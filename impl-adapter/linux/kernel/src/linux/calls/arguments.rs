@@ -13,10 +13,8 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// syscall(2) lists the registers.
     pub(crate) const fn new(registers: &Registers) -> Call {
-        let Registers { rax, rdi, rsi, rdx, r10, r8, r9, .. } = *registers;
-        Call { number: rax as i32 as i64, arguments: [rdi, rsi, rdx, r10, r8, r9] }
+        Call { number: registers.call_number() as i32 as i64, arguments: registers.arguments() }
     }
 }
 

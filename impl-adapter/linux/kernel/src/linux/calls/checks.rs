@@ -5,7 +5,7 @@
 
 use super::arguments::Call;
 use super::descriptors::{Descriptor, OpenFlags};
-use crate::linux::Kernel;
+use crate::linux::{Kernel, arch};
 use Rule::{
     AtLeast, AtMost, Exclusive, Flags, MaskSize, NoNull, Offset, Opened, SetSize, TransferFlags,
 };
@@ -95,7 +95,7 @@ const fn rules(call: &Call) -> &'static [Rule] {
         SYS_rt_sigaction | SYS_rt_sigprocmask | SYS_rt_sigtimedwait => &[SetSize(3)],
         SYS_rt_sigsuspend => &[SetSize(1), NoNull(0, EFAULT)],
         SYS_rt_sigpending => &[AtMost(1, SET_SIZE as i32)],
-        SYS_signalfd => &[SetSize(2)],
+        arch::SYS_signalfd => &[SetSize(2)],
         SYS_signalfd4 => &[SetSize(2), Flags(3, CREATION)],
         SYS_tkill => &[AtLeast(0, 1)],
         SYS_tgkill | SYS_rt_tgsigqueueinfo => &[AtLeast(0, 1), AtLeast(1, 1)],

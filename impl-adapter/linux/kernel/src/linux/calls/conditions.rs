@@ -6,7 +6,7 @@
 use super::arguments::Call;
 use crate::linux::network::interfaces::Interface;
 use crate::linux::network::tcp::{Connection, Phase};
-use crate::linux::{CallResult, Kernel, emit, fail};
+use crate::linux::{CallResult, Kernel, arch, emit, fail};
 use crate::packet::{SegmentKind, is_end_of_tool};
 use crate::{Conditions, Hits, Nanoseconds, Output, Packet, Usage};
 use libc::*;
@@ -69,13 +69,26 @@ impl HostFaults {
 /// Number of descriptors that a call opens.
 const fn new_descriptors(call: &Call) -> u64 {
     match call.number {
-        SYS_socketpair | SYS_pipe | SYS_pipe2 => 2,
+        SYS_socketpair | arch::SYS_pipe | SYS_pipe2 => 2,
         SYS_fcntl => matches!(call.arguments[1] as i32, F_DUPFD | F_DUPFD_CLOEXEC) as u64,
-        SYS_signalfd | SYS_signalfd4 => (call.arguments[0] as i32 == -1) as u64,
-        SYS_open | SYS_openat | SYS_openat2 | SYS_creat | SYS_dup | SYS_socket | SYS_accept
-        | SYS_accept4 | SYS_epoll_create | SYS_epoll_create1 | SYS_eventfd2
-        | SYS_timerfd_create | SYS_eventfd | SYS_memfd_create | SYS_pidfd_open
-        | SYS_inotify_init | SYS_inotify_init1 => 1,
+        arch::SYS_signalfd | SYS_signalfd4 => (call.arguments[0] as i32 == -1) as u64,
+        arch::SYS_open
+        | SYS_openat
+        | SYS_openat2
+        | arch::SYS_creat
+        | SYS_dup
+        | SYS_socket
+        | SYS_accept
+        | SYS_accept4
+        | arch::SYS_epoll_create
+        | SYS_epoll_create1
+        | SYS_eventfd2
+        | SYS_timerfd_create
+        | arch::SYS_eventfd
+        | SYS_memfd_create
+        | SYS_pidfd_open
+        | arch::SYS_inotify_init
+        | SYS_inotify_init1 => 1,
         _ => 0,
     }
 }

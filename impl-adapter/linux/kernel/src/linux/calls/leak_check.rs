@@ -3,7 +3,7 @@
 
 use super::processes::Id;
 use super::threads::Thread;
-use crate::linux::debug::debug_protocol::user_registers;
+use crate::linux::arch::gdb::{VECTOR_REGISTERS, user_registers};
 use crate::linux::{CallResult, Kernel, fail};
 use schism_linux_trap::{Pointer, bytes_of, from_bytes};
 
@@ -13,7 +13,6 @@ pub(crate) const TRACER_FLAGS: i32 =
     libc::CLONE_VM | libc::CLONE_FS | libc::CLONE_FILES | libc::CLONE_UNTRACED;
 
 const GENERAL_REGISTERS: u64 = 1;
-const VECTOR_REGISTERS: u64 = 0x202;
 
 fn general_registers(thread: &Thread) -> Vec<u8> {
     let registers = from_bytes(bytes_of(&thread.context.registers)).expect("the sizes are equal");

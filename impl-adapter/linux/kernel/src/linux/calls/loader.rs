@@ -1,16 +1,14 @@
 //! Maps an executable and its interpreter, and builds the stack with which it starts. See elf(5), and
-//! "Process Initialization" in the System V ABI for x86-64.
+//! "Process Initialization" in the System V ABI.
 
 use super::address_space::{AddressSpace, Layout, Region, Source};
 use crate::linux::diagnosis::symbols::Sections;
-use crate::linux::{CallResult, Kernel, fail, unsupported};
+use crate::linux::{CallResult, Kernel, arch, fail, unsupported};
 use libc::{ENOEXEC, PROT_NONE, PROT_READ, PROT_WRITE};
 use schism_linux_trap::{
     Context, Errno, PAGE, PROGRAM_AREA, Pages, Plain, Pointer, bytes_of, from_bytes, plain_struct,
 };
 use std::fs::File;
-use std::io::BufRead;
-use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::rc::Rc;
@@ -59,7 +57,7 @@ impl Header {
     pub(crate) fn of_library(segment_count: u16) -> Header {
         let mut header = Header {
             kind: libc::ET_DYN,
-            machine: libc::EM_X86_64,
+            machine: arch::ELF_MACHINE,
             version: 1,
             segments_offset: size_of::<Header>() as u64,
             size: size_of::<Header>() as u16,
@@ -94,29 +92,6 @@ pub(crate) fn read_part(file: &File, offset: u64, length: usize) -> Result<Vec<u
     Ok(bytes)
 }
 
-/// The offsets in a part of a file that have `0f`, this opcode and a byte from `next_min` on. Most are no instructions.
-/// The search ends early if the file cannot be read.
-pub(crate) fn find_opcode(file: &File, part: Range<u64>, opcode: u8, next_min: u8) -> Vec<u64> {
-    const STRIDE: u64 = 32 << 10;
-    let (mut found, mut buffer) = (Vec::new(), vec![0; STRIDE as usize + 2]);
-    for start in part.clone().step_by(STRIDE as usize) {
-        let length = (STRIDE + 2).min(part.end - start) as usize;
-        let chunk = &mut buffer[..length];
-        if file.read_exact_at(chunk, start).is_err() {
-            break;
-        }
-        let mut rest = &chunk[1..];
-        // Unlike a loop over the bytes, this is also fast in a debug build.
-        while rest.skip_until(opcode).is_ok() && !rest.is_empty() {
-            let first = length - rest.len() - 2;
-            if rest[0] >= next_min && chunk[first] == 0x0f {
-                found.push(start + first as u64);
-            }
-        }
-    }
-    found
-}
-
 impl Executable {
     pub(crate) fn parse(file: Rc<File>, source: Rc<Source>) -> CallResult<Executable> {
         let header: Header =
@@ -125,7 +100,7 @@ impl Executable {
             return unsupported("for a 32-bit program");
         }
         if !header.identity.starts_with(MAGIC)
-            || header.machine != libc::EM_X86_64
+            || header.machine != arch::ELF_MACHINE
             || !matches!(header.kind, libc::ET_EXEC | libc::ET_DYN)
             || usize::from(header.segment_size) != size_of::<Segment>()
         {
@@ -270,10 +245,8 @@ impl Kernel {
         mut facts: Vec<[u64; 2]>,
     ) -> Result<Pointer<u8>, Errno> {
         const AT_MINSIGSTKSZ: u64 = 51;
-        const FEATURES: u64 = 0x178b_fbff;
-        const HAS_FSGSBASE: u64 = 2;
         let Invocation { path, arguments, environment } = invocation;
-        let extras = [path.clone(), b"x86_64".to_vec(), self.entropy().bytes(16)];
+        let extras = [path.clone(), arch::NAME.into(), self.entropy().bytes(16)];
         let texts = || arguments.iter().chain(environment).chain(&extras);
         let start = self.space.layout.stack_end()
             - 8
@@ -296,8 +269,8 @@ impl Kernel {
         facts.extend([
             [libc::AT_SYSINFO_EHDR, self.space.layout.vdso()],
             [AT_MINSIGSTKSZ, PAGE],
-            [libc::AT_HWCAP, FEATURES],
-            [libc::AT_HWCAP2, HAS_FSGSBASE],
+            [libc::AT_HWCAP, arch::FEATURES[0]],
+            [libc::AT_HWCAP2, arch::FEATURES[1]],
             [libc::AT_PAGESZ, PAGE],
             [libc::AT_CLKTCK, 100],
             [libc::AT_FLAGS, 0],
@@ -313,22 +286,5 @@ impl Kernel {
         self.memory.write_bytes(stack, &bytes)?;
         self.processes.current().auxiliary_vector = facts.into();
         Ok(stack)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn opcodes_are_found_across_chunks_and_only_within_the_part() {
-        let Ok(file) = crate::linux::files::memory_file() else { panic!("there is no memory") };
-        for offset in [0, 10, 137, 32_777, 65_546, 69_997] {
-            file.write_all_at(&[0x0f, 2, 3, 0x0f, 2, 2], offset).expect("there is memory");
-        }
-        let find = |part| find_opcode(&file, part, 2, 3);
-        assert_eq!(find(10..70_000), [10, 137, 32_777, 65_546, 69_997]);
-        assert_eq!(find(11..69_999), [137, 32_777, 65_546]);
-        assert_eq!(find(0..32_770), [0, 10, 137]);
     }
 }

@@ -456,7 +456,7 @@ impl Kernel {
         thread.scheduling = parent.scheduling.for_child();
         thread.finish_call(0);
         if !stack.is_null() {
-            thread.context.registers.rsp = stack.address();
+            thread.context.registers.set_sp(stack.address());
         }
         if flags.has(CloneFlags::SET_STORAGE) {
             thread.context.set_thread_pointer(storage)?;

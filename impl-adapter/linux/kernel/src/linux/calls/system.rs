@@ -7,7 +7,7 @@ use super::loader::STACK_SIZE;
 use super::memory::MEMORY_SIZE;
 use super::processes::Id;
 use crate::Nanoseconds;
-use crate::linux::{CallResult, Kernel, SECOND, fail, unsupported};
+use crate::linux::{CallResult, Kernel, SECOND, arch, fail};
 use libc::{EINVAL, EPERM, RLIM_INFINITY};
 use schism_linux_trap::{Errno, PAGE, Plain, Pointer, plain_struct};
 
@@ -162,7 +162,7 @@ impl Kernel {
         let name = self.host_name();
         let mut fields = [[0; 65]; 6];
         for (field, text) in
-            fields.iter_mut().zip(["Linux", &name, RELEASE, "#1", "x86_64", "(none)"])
+            fields.iter_mut().zip(["Linux", &name, RELEASE, "#1", arch::NAME, "(none)"])
         {
             field[..text.len()].copy_from_slice(text.as_bytes());
         }
@@ -231,30 +231,6 @@ impl Kernel {
         let times = [process.cpu_time, 0, process.children_cpu_time, 0];
         self.memory.write_optional(result, times.map(|time| time / CLOCK_TICK))?;
         Ok(self.read_clock(Clock::Monotonic) / CLOCK_TICK)
-    }
-
-    /// arch_prctl(2).
-    pub(crate) fn sys_arch_prctl(
-        &mut self,
-        operation: i32,
-        pointer: Pointer<u8>,
-    ) -> CallResult<u32> {
-        const SET_GS: i32 = 0x1001;
-        const SET_FS: i32 = 0x1002;
-        const GET_FS: i32 = 0x1003;
-        const GET_CPUID: i32 = 0x1011;
-        const SET_CPUID: i32 = 0x1012;
-        let context = &mut self.threads.current().context;
-        match operation {
-            SET_FS => Ok(context.set_thread_pointer(pointer).and(Ok(0))?),
-            GET_FS => Ok(self.memory.write(pointer.cast(), context.thread_pointer()).and(Ok(0))?),
-            // The instruction `cpuid` works, and a program cannot disable it.
-            GET_CPUID => Ok(1),
-            SET_CPUID => fail(libc::ENODEV),
-            SET_GS => unsupported("to use the register `gs`"),
-            // Programs probe for shadow stacks and matrix registers.
-            _ => fail(EINVAL),
-        }
     }
 
     /// prctl(2).

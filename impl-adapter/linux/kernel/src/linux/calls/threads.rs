@@ -13,7 +13,7 @@ use crate::linux::files::RunningSync;
 use crate::linux::pacing::busy_loops::Activity;
 use crate::linux::pacing::pace::Pace;
 use crate::linux::pacing::timed_loops::TimedLoop;
-use crate::linux::{CallResult, Interruption, Kernel, MICROSECOND, NEVER, calls, emit, fail};
+use crate::linux::{CallResult, Interruption, Kernel, MICROSECOND, NEVER, arch, calls, emit, fail};
 use crate::{Nanoseconds, Output};
 use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Context, Pointer, Trap};
@@ -142,7 +142,7 @@ impl Thread {
 
     /// Ends the current call, and wakes the thread.
     pub(crate) const fn finish_call(&mut self, result: u64) {
-        self.context.registers.rax = result;
+        self.context.registers.set_result(result);
         self.call = None;
         self.wait = None;
     }
@@ -157,7 +157,7 @@ impl Thread {
     pub(crate) fn interrupt_by_stop(&mut self) {
         let Some(call) = self.call.filter(|_| self.wait.is_some()) else { return };
         let is_interrupted = match call.number {
-            libc::SYS_epoll_wait
+            arch::SYS_epoll_wait
             | libc::SYS_epoll_pwait
             | libc::SYS_epoll_pwait2
             | libc::SYS_semop
@@ -307,7 +307,7 @@ impl Kernel {
             Err(Interruption::Error(error)) => -i64::from(error),
             Err(Interruption::Restart) if self.restarts_call() => {
                 // The thread runs the instruction again after the handler.
-                self.threads.current().context.registers.rip -= 2;
+                self.threads.current().context.registers.repeat_call();
                 call.number
             }
             Err(Interruption::Restart) => -i64::from(libc::EINTR),
@@ -402,9 +402,7 @@ impl Kernel {
                     // The instruction cannot be repeated, so it gives the time at the end of the sleep.
                     let sleep = self.end_round(true);
                     let counter = self.read_counter() + sleep;
-                    let registers = &mut self.threads.current().context.registers;
-                    registers.rax = counter & 0xffff_ffff;
-                    registers.rdx = counter >> 32;
+                    self.threads.current().context.registers.set_counter(counter);
                     self.pace_reading();
                     if sleep > 0 || self.pause_for_pace().is_some() {
                         self.calls += 1;

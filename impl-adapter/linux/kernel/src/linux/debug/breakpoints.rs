@@ -4,20 +4,16 @@
 //! without them. The other breakpoints are the points of [stalls](crate::linux::pacing::stalls).
 
 use super::program_code::file_id;
-use crate::linux::Kernel;
+use crate::linux::arch::BREAKPOINT;
 use crate::linux::calls::address_space::Region;
 use crate::linux::pacing::stalls::{StallState, Visit};
+use crate::linux::{Kernel, arch};
 use crate::{FileId, StallPoints};
 use schism_linux_trap::{Pointer, Trap};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
-
-/// The instruction `int3`.
-pub(crate) const BREAKPOINT: u8 = 0xcc;
-/// The instruction `int 3`, which causes the same signal.
-const LONG_BREAKPOINT: [u8; 2] = [0xcd, 0x03];
 
 #[derive(Default)]
 pub(crate) struct Breakpoints {
@@ -120,7 +116,8 @@ impl Kernel {
                 }
             }
             let Some((address, _)) = lifted else { return trap };
-            if matches!(trap, Trap::Tick) && self.threads.current().context.registers.rip == address
+            if matches!(trap, Trap::Tick)
+                && self.threads.current().context.registers.pc() == address
             {
                 continue;
             }
@@ -133,22 +130,22 @@ impl Kernel {
 
     pub(crate) fn breakpoint_of(&mut self, trap: Trap) -> Option<u64> {
         let Trap::Fault(fault) = trap else { return None };
-        let is_breakpoint = fault.signal == libc::SIGTRAP && fault.code == libc::SI_KERNEL;
-        is_breakpoint.then(|| self.threads.current().context.registers.rip - 1)
+        arch::is_breakpoint(fault)
+            .then(|| arch::breakpoint_before(self.threads.current().context.registers.pc()))
     }
 
     /// Removes a probe from the running process, and moves the thread back there. Returns `None` for a breakpoint
     /// of the program itself.
     fn pass_probe(&mut self, address: u64) -> Option<()> {
         let (before, code) = self.unprobed_code::<2>(address - 1)?;
-        if code[1] == BREAKPOINT || code == LONG_BREAKPOINT {
+        if arch::ends_with_breakpoint(code) {
             return None;
         }
         // The test may have removed it from the file since the trap.
         if self.memory.read(Pointer::<u8>::new(address)).ok()? == BREAKPOINT {
             self.write_code(Pointer::new(address), &code[1..]).ok()?;
         }
-        self.threads.current().context.registers.rip = address;
+        self.threads.current().context.registers.set_pc(address);
         self.breakpoints.reached.push(before + 1);
         Some(())
     }
@@ -220,7 +217,7 @@ impl Kernel {
     fn lift_breakpoint(&mut self, address: u64) -> Option<Option<u32>> {
         let (place, byte) = self.space.stalls.armed.remove(&address)?;
         self.patch_code(&[(address, byte)]);
-        self.threads.current().context.registers.rip = address;
+        self.threads.current().context.registers.set_pc(address);
         Some(place)
     }
 

@@ -3,6 +3,7 @@
 //! The kernel numbers the *points* at which control passes between a thread and itself. These numbers are equal in each
 //! replay, so they can name a moment without a counter of instructions.
 
+use crate::linux::arch::gdb::RegisterWords;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -114,32 +115,11 @@ pub(crate) enum Query {
 pub(crate) struct ThreadState {
     pub id: i32,
     pub name: String,
-    /// In the order of [`Registers`](schism_linux_trap::Registers).
-    pub registers: [u64; 18],
+    pub registers: RegisterWords,
     pub thread_pointer: u64,
-    /// In the standard format of `xsave`.
+    /// See [`Context::vectors`](schism_linux_trap::Context::vectors).
     #[serde(with = "serde_bytes")]
     pub vectors: Vec<u8>,
-}
-
-impl ThreadState {
-    pub(crate) const STACK_POINTER: usize = 15;
-    pub(crate) const INSTRUCTION_POINTER: usize = 16;
-    pub(crate) const FLAGS: usize = 17;
-    /// The segment selectors of each 64-bit process on Linux.
-    pub(crate) const CODE_SEGMENT: u64 = 0x33;
-    pub(crate) const STACK_SEGMENT: u64 = 0x2b;
-}
-
-/// The `struct user_regs_struct` for [`ThreadState::registers`] and a thread pointer.
-pub(crate) const fn user_registers(registers: [u64; 18], fs: u64) -> [u64; 27] {
-    let [r8, r9, r10, r11, r12, r13, r14, r15, di, si, bp, bx, dx, ax, cx, sp, ip, flags] =
-        registers;
-    let (call, cs, ss) = (u64::MAX, ThreadState::CODE_SEGMENT, ThreadState::STACK_SEGMENT);
-    [
-        r15, r14, r13, r12, bp, bx, r11, r10, r9, r8, ax, cx, dx, si, di, call, ip, cs, flags, sp,
-        ss, fs, 0, 0, 0, 0, 0,
-    ]
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,18 +3,18 @@
 //! Breakpoints and the page protections for watchpoints exist only while the program's own code runs. So the rest of the
 //! kernel never sees them, children do not inherit them, and the machine behaves as it did in the recorded run.
 
-use super::breakpoints::BREAKPOINT;
 use super::debug_protocol::{
     LogEntry, MappedFile, Mapping, Point, PointKind, ProcessState, Query, Stop, StopCause,
     ThreadState, Traps, Watch,
 };
+use crate::linux::arch::BREAKPOINT;
+use crate::linux::arch::instructions::{INSTRUCTION_SIZE_MAX, faulting_access};
 use crate::linux::calls::address_space::Region;
 use crate::linux::calls::arguments::Call;
 use crate::linux::calls::processes::{Id, Process};
 use crate::linux::calls::threads::Thread;
 use crate::linux::host::instance::DebugChannel;
 use crate::linux::{Kernel, OUTPUTS};
-use iced_x86::{Decoder, DecoderOptions};
 use schism_linux_trap::{Fault, PAGE, Pages, Pointer, Trap, bytes_of, from_bytes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -81,7 +81,7 @@ impl Kernel {
         }
         let running = self.threads.running().filter(|_| kind != PointKind::Idle);
         let (process, thread) = running.map_or((0, 0), |it| (it.process, it.id));
-        let address = running.map(|thread| thread.context.registers.rip);
+        let address = running.map(|thread| thread.context.registers.pc());
         self.debugger.points += 1;
         self.debugger.traps_since_point = 0;
         let traps = &self.debugger.traps;
@@ -178,7 +178,7 @@ impl Kernel {
     fn run_to_trap(&mut self, is_step: bool) -> Option<Trap> {
         let (thread, traps) = (self.threads.current(), &self.debugger.traps);
         let steps = traps.steps.filter(|(id, _)| *id == thread.id).map(|(_, count)| count);
-        let is_at_breakpoint = traps.breakpoints.contains(&thread.context.registers.rip);
+        let is_at_breakpoint = traps.breakpoints.contains(&thread.context.registers.pc());
         let is_single = is_step || is_at_breakpoint || steps.is_some();
         if is_single {
             self.remove_breakpoints();
@@ -191,7 +191,7 @@ impl Kernel {
         }
         if matches!(trap, Trap::Step | Trap::Tick) {
             self.debugger.steps += u64::from(steps.is_some());
-            let address = self.threads.current().context.registers.rip;
+            let address = self.threads.current().context.registers.pc();
             if steps == Some(self.debugger.steps)
                 || self.debugger.traps.breakpoints.contains(&address)
             {
@@ -230,7 +230,7 @@ impl Kernel {
     fn rewind_breakpoint(&mut self, trap: Trap) -> bool {
         let address = self.breakpoint_of(trap);
         let own = address.filter(|address| self.debugger.replaced.contains_key(address));
-        own.inspect(|address| self.threads.current().context.registers.rip = *address).is_some()
+        own.inspect(|address| self.threads.current().context.registers.set_pc(*address)).is_some()
     }
 
     /// The pages of the watched ranges by their addresses, each with its usual protection and with the reduced one.
@@ -277,15 +277,10 @@ impl Kernel {
 
     /// The ranges that the instruction of a page fault may access. For a write, the replay then compares their content.
     fn accessed_watches(&mut self, fault: Fault) -> Vec<Watch> {
-        const INSTRUCTION_SIZE_MAX: usize = 15;
         const VECTOR_SIZE_MIN: u64 = 16;
-        const WRITE_FAULT: u64 = 2;
-        let next = self.threads.current().context.registers.rip;
+        let next = self.threads.current().context.registers.pc();
         let code = self.read_pages(next, INSTRUCTION_SIZE_MAX);
-        let instruction = Decoder::new(64, &code, DecoderOptions::NONE).decode();
-        // `push` and `call` name no operand in memory.
-        let size = Some(instruction.memory_size().size() as u64).filter(|it| *it > 0).unwrap_or(8);
-        let (address, is_write) = (fault.address.address(), fault.details[0] & WRITE_FAULT != 0);
+        let (address, (size, is_write)) = (fault.address.address(), faulting_access(&code, fault));
         let is_accessed = |watch: &Watch| {
             // A store with a mask may report any of its addresses.
             let slack = if size >= VECTOR_SIZE_MIN && !watch.on_read { size } else { 0 };
@@ -351,8 +346,8 @@ impl Kernel {
         let Some(Thread { context, .. }) = self.threads.find(thread) else { return false };
         for _ in 0..CALL_TRAPS_MAX {
             match context.resume() {
-                Trap::Fault(_) => return ends.contains(&context.registers.rip),
-                Trap::Call { .. } => context.registers.rax = -libc::ENOSYS as u64,
+                Trap::Fault(_) => return ends.contains(&context.registers.pc()),
+                Trap::Call { .. } => context.registers.set_result(-libc::ENOSYS as u64),
                 _ => {}
             }
         }

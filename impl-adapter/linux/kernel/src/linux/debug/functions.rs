@@ -5,7 +5,6 @@ use crate::Function;
 use crate::linux::Kernel;
 use crate::linux::calls::loader::{Executable, Segment, read_part};
 use crate::linux::diagnosis::symbols::{Sections, demangle};
-use iced_x86::{Decoder, DecoderOptions, Instruction};
 use schism_linux_trap::{Plain, Pointer, from_bytes};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -68,14 +67,6 @@ impl Executable {
         }
         let function = self.described_code(self.unwind_entry(table, candidates.next()?)?);
         function.filter(|function| function.contains(&offset))
-    }
-
-    /// The instruction that ends at this offset, which is invalid if none does. Only decoding its function from the
-    /// start can tell.
-    pub(crate) fn instruction_before(&self, end: u64) -> Option<Instruction> {
-        let start = self.function_at(end.checked_sub(1)?)?.start;
-        let code = read_part(&self.file, start, (end - start) as usize).ok()?;
-        Decoder::new(64, &code, DecoderOptions::NONE).into_iter().last()
     }
 
     /// All functions, in the order of their offsets. Of a program in Go, only those in Go, or none if its table cannot

@@ -1,12 +1,12 @@
 //! Reads the code of a program and its libraries, to find the [places](crate::code) for breakpoints: the starts of
 //! functions and basic blocks, and the instructions between which threads can race.
 
-use super::breakpoints::BREAKPOINT;
 use crate::code::{FilePlaces, ProbedCopy};
+use crate::linux::arch::BREAKPOINT;
+use crate::linux::arch::instructions::Instruction;
 use crate::linux::calls::loader::{Executable, read_part};
 use crate::linux::diagnosis::symbols::Sections;
 use crate::{FileId, Function, NeededLibraries, ProbedFile, StallPoints};
-use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic, OpKind, Register};
 use schism_files_tracer::MemoryFolder;
 use schism_linux_trap::{PAGE, from_bytes};
 use std::collections::BTreeSet;
@@ -43,27 +43,6 @@ pub struct Probes {
 
 pub(crate) fn file_id(file: &File) -> Option<FileId> {
     file.metadata().ok().map(|data| [data.dev(), data.ino()])
-}
-
-fn branch_target(instruction: &Instruction) -> Option<u64> {
-    (instruction.op0_kind() == OpKind::NearBranch64).then(|| instruction.near_branch64())
-}
-
-fn jump_target(instruction: &Instruction) -> Option<u64> {
-    branch_target(instruction).filter(|_| instruction.mnemonic() != Mnemonic::Call)
-}
-
-fn is_atomic(instruction: &Instruction) -> bool {
-    let has_memory = [instruction.op0_kind(), instruction.op1_kind()].contains(&OpKind::Memory);
-    instruction.has_lock_prefix() || instruction.mnemonic() == Mnemonic::Xchg && has_memory
-}
-
-/// Whether an instruction plainly stores to memory that other threads may see.
-fn is_shared_store(instruction: &Instruction) -> bool {
-    let is_on_stack = matches!(instruction.memory_base(), Register::RSP | Register::RBP);
-    instruction.mnemonic() == Mnemonic::Mov
-        && instruction.op0_kind() == OpKind::Memory
-        && !is_on_stack
 }
 
 impl ProgramCode {
@@ -153,19 +132,19 @@ impl ProgramCode {
     #[must_use]
     pub fn is_instruction(&self, place: u32) -> bool {
         let all = self.locate(place).map(|(index, _)| self.instructions(&self.functions[index]));
-        all.is_some_and(|all| all.iter().any(|it| it.ip() == u64::from(place)))
+        all.is_some_and(|all| all.iter().any(|it| it.address() == u64::from(place)))
     }
 
     /// Returns none if the function may hold data, or jumps into an instruction. A breakpoint could change it then.
     fn instructions(&self, function: &Function) -> Vec<Instruction> {
         let Range { start, end } = function.code;
         let code = &self.code_from(start)[..function.code.len()];
-        let decoder = Decoder::with_ip(64, code, start.into(), DecoderOptions::NONE);
-        let all: Vec<Instruction> = decoder.into_iter().collect();
+        let all = Instruction::decode_all(code, start.into());
         let is_inside = |target: &u64| (start.into()..end.into()).contains(target);
-        let mut targets = all.iter().filter_map(branch_target).filter(is_inside);
+        let mut targets = all.iter().filter_map(Instruction::branch_target).filter(is_inside);
         let is_code = !all.iter().any(Instruction::is_invalid)
-            && targets.all(|target| all.binary_search_by_key(&target, Instruction::ip).is_ok());
+            && targets
+                .all(|target| all.binary_search_by_key(&target, Instruction::address).is_ok());
         if is_code { all } else { Vec::new() }
     }
 
@@ -174,9 +153,9 @@ impl ProgramCode {
     pub fn blocks(&self, function: &Function) -> BTreeSet<u32> {
         let mut starts = BTreeSet::new();
         for instruction in self.instructions(function) {
-            let target = jump_target(&instruction);
-            if target.is_some() || matches!(instruction.mnemonic(), Mnemonic::Jmp | Mnemonic::Ret) {
-                let places = target.into_iter().chain([instruction.next_ip()]);
+            let target = instruction.jump_target();
+            if target.is_some() || instruction.always_leaves() {
+                let places = target.into_iter().chain([instruction.end()]);
                 starts.extend(places.filter_map(|place| u32::try_from(place).ok()));
             }
         }
@@ -190,21 +169,15 @@ impl ProgramCode {
     pub fn preemption_places(&self, function: &Function) -> BTreeSet<u32> {
         let instructions = self.instructions(function);
         // The kernel rewrites the code before system calls.
-        if instructions.is_empty()
-            || instructions.iter().any(|it| it.mnemonic() == Mnemonic::Syscall)
-        {
+        if instructions.is_empty() || instructions.iter().any(Instruction::is_system_call) {
             return BTreeSet::new();
         }
         let mut places = self.blocks(function);
         places.insert(function.code.start);
         for (before, next) in instructions.iter().zip(&instructions[1..]) {
-            let begins_stores = is_shared_store(next) && !is_shared_store(before);
-            if before.mnemonic() == Mnemonic::Call
-                || is_atomic(before)
-                || is_atomic(next)
-                || begins_stores
-            {
-                places.insert(next.ip() as u32);
+            let begins_stores = next.is_shared_store() && !before.is_shared_store();
+            if before.is_call() || before.is_atomic() || next.is_atomic() || begins_stores {
+                places.insert(next.address() as u32);
             }
         }
         places
@@ -214,17 +187,15 @@ impl ProgramCode {
     #[must_use]
     pub fn locks(&self, function: &Function) -> Vec<u32> {
         let CodeFile { base, stubs, .. } = self.file_of(function.code.start);
-        let is_lock = |it: &Instruction| match it.mnemonic() {
-            Mnemonic::Call => match branch_target(it) {
-                Some(target) => {
-                    stubs.iter().any(|it| it.contains(&target.wrapping_sub((*base).into())))
-                }
-                None => it.is_ip_rel_memory_operand(),
-            },
-            _ => is_atomic(it),
+        let is_lock = |it: &Instruction| match it.branch_target() {
+            _ if !it.is_call() => it.is_atomic(),
+            Some(target) => {
+                stubs.iter().any(|it| it.contains(&target.wrapping_sub((*base).into())))
+            }
+            None => it.has_relative_operand(),
         };
         let locks = self.instructions(function).into_iter().filter(is_lock);
-        let places = locks.flat_map(|it| [it.ip() as u32, it.next_ip() as u32]);
+        let places = locks.flat_map(|it| [it.address() as u32, it.end() as u32]);
         places
             .filter(|place| {
                 function.code.contains(place) && self.code_from(*place)[0] != BREAKPOINT

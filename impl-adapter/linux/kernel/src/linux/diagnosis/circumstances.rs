@@ -5,7 +5,7 @@
 
 use crate::linux::calls::arguments::Call;
 use crate::linux::calls::descriptors::{Body, Descriptor};
-use crate::linux::{Kernel, MILLISECOND};
+use crate::linux::{Kernel, MILLISECOND, arch};
 use crate::survey::Survey;
 use crate::{Circumstances, Nanoseconds};
 use libc::*;
@@ -51,7 +51,7 @@ fn may_have_failed(call: &Call, result: i64) -> bool {
         SYS_connect => true,
         SYS_getsockopt => call.arguments[2] as i32 == SO_ERROR,
         // Runtimes enforce the timeout of a socket in this way.
-        SYS_poll | SYS_ppoll => result == 0 && call.arguments[1] == 1,
+        arch::SYS_poll | SYS_ppoll => result == 0 && call.arguments[1] == 1,
         _ => result < 0 && FAILURES.contains(&(-result as i32)),
     }
 }

@@ -7,7 +7,7 @@ use crate::linux::calls::futex::Futex;
 use crate::linux::calls::processes::Id;
 use crate::linux::calls::threads::{Thread, Wait};
 use crate::linux::network::tcp::Phase;
-use crate::linux::{Kernel, MILLISECOND, NEVER};
+use crate::linux::{Kernel, MILLISECOND, NEVER, arch};
 use crate::survey::{Blocker, PeerWait, Resources, Survey, SurveyScope, ThreadState};
 use schism_linux_trap::{Plain, Pointer};
 use std::collections::{BTreeMap, BTreeSet};
@@ -141,10 +141,10 @@ impl Kernel {
     fn polled_descriptor(&self, thread: &Thread) -> Option<Descriptor> {
         let call = thread.call?;
         match (call.number, call.arguments) {
-            (libc::SYS_poll | libc::SYS_ppoll, [list, 1, ..]) => {
+            (arch::SYS_poll | libc::SYS_ppoll, [list, 1, ..]) => {
                 self.read_memory_of(thread, list).map(Descriptor)
             }
-            (libc::SYS_select | libc::SYS_pselect6, [limit, reading, ..]) => {
+            (arch::SYS_select | libc::SYS_pselect6, [limit, reading, ..]) => {
                 let is_set = |bit: &u64| {
                     let word = self.read_memory_of::<u64>(thread, reading + bit / 64 * 8);
                     word.is_some_and(|word| word >> (bit % 64) & 1 != 0)

@@ -2,20 +2,18 @@
 //! the program's memory, so it changes no run.
 
 use super::symbols::{Sections, name_calls};
-use crate::linux::Kernel;
+use crate::linux::arch::signal_frames::SIGNAL_RETURN;
 use crate::linux::calls::address_space::Region;
 use crate::linux::calls::loader::Executable;
 use crate::linux::calls::processes::Id;
+use crate::linux::{Kernel, arch};
 use crate::stack::{Call, Frame, Stack, crash_signal_name};
-use framehop::x86_64::{CacheX86_64, UnwindRegsX86_64, UnwinderX86_64};
 use framehop::{ExplicitModuleSectionInfo, FrameAddress, Module};
 use schism_linux_trap::{PAGE, Pointer, Registers};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 const CALLS_MAX: usize = 200;
-/// The code to which signal handlers return in glibc, musl and Go: `mov rax, 15; syscall`.
-const SIGNAL_RETURN: [u8; 9] = [0x48, 0xc7, 0xc0, 0x0f, 0, 0, 0, 0x0f, 0x05];
 
 /// The stack of a thread.
 #[derive(Default)]
@@ -79,11 +77,10 @@ impl Kernel {
     /// The kernel must be in the host of the process.
     fn walk_stack(&mut self, process: Id, first: &Registers) -> Unwound {
         let start = |it: &Registers| {
-            let registers = UnwindRegsX86_64::new(it.rip, it.rsp, it.rbp);
-            (FrameAddress::from_instruction_pointer(it.rip), registers)
+            (FrameAddress::from_instruction_pointer(it.pc()), arch::unwind_registers(it))
         };
         let (mut place, mut registers) = start(first);
-        let (mut unwinder, mut cache) = (UnwinderX86_64::<Vec<u8>>::new(), CacheX86_64::new());
+        let (mut unwinder, mut cache) = (arch::Unwinder::new(), arch::UnwindCache::new());
         let mut real_paths: BTreeMap<u64, Option<PathBuf>> = BTreeMap::new();
         let memory = self.memory;
         let mut read = |address: u64| memory.read::<u64>(Pointer::new(address)).map_err(drop);
@@ -105,9 +102,7 @@ impl Kernel {
                 match region.filter(|it| it.protection & libc::PROT_EXEC != 0 && !is_in_vdso) {
                     None if place.is_return_address() => break,
                     // The thread has called an invalid pointer, or a function of the vDSO, which pushes nothing.
-                    None => read(registers.sp())
-                        .ok()
-                        .inspect(|_| registers.set_sp(registers.sp() + 8))
+                    None => arch::leave_leaf(&mut registers, memory)
                         .and_then(FrameAddress::from_return_address),
                     Some(region) => {
                         let path = real_paths.entry(region.pages.start()).or_insert_with(|| {

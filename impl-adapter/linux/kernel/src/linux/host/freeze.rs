@@ -3,10 +3,10 @@
 //! A copy can be frozen again.
 
 use crate::linux::Kernel;
+use crate::linux::arch::BREAKPOINT;
 use crate::linux::calls::address_space::{AddressSpace, Region};
 use crate::linux::calls::futex::Futex;
 use crate::linux::calls::threads::Wait;
-use crate::linux::debug::breakpoints::BREAKPOINT;
 use crate::linux::files::remove_folder;
 use schism_linux_trap::{Backing, Checkpoint, Errno, Host, Memory, PAGE, Pages, Pointer};
 use std::collections::BTreeMap;

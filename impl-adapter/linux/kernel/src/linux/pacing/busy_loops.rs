@@ -9,7 +9,7 @@ use crate::Nanoseconds;
 use crate::linux::calls::arguments::Call;
 use crate::linux::calls::processes::Id;
 use crate::linux::calls::threads::{Thread, Wait};
-use crate::linux::{Kernel, MICROSECOND, MILLISECOND, SECOND};
+use crate::linux::{Kernel, MICROSECOND, MILLISECOND, SECOND, arch};
 use crate::survey::BusyLoop;
 use libc::*;
 
@@ -66,8 +66,16 @@ const fn does_work(call: &Call, result: i64) -> bool {
         SYS_readv | SYS_writev | SYS_pread64 | SYS_pwrite64 | SYS_preadv | SYS_pwritev
         | SYS_recvfrom | SYS_recvmsg | SYS_sendto | SYS_sendmsg | SYS_getdents64
         | SYS_getrandom => result > 0,
-        SYS_open | SYS_openat | SYS_unlink | SYS_unlinkat | SYS_mkdir | SYS_mkdirat | SYS_mmap
-        | SYS_mremap | SYS_mprotect | SYS_brk => result >= 0,
+        arch::SYS_open
+        | SYS_openat
+        | arch::SYS_unlink
+        | SYS_unlinkat
+        | arch::SYS_mkdir
+        | SYS_mkdirat
+        | SYS_mmap
+        | SYS_mremap
+        | SYS_mprotect
+        | SYS_brk => result >= 0,
         // Some programs close each possible descriptor.
         SYS_close | SYS_fcntl => result == -EBADF as i64,
         _ => false,

@@ -6,8 +6,8 @@
 
 use super::loops::NoLoop;
 use crate::EndlessLoop;
-use crate::linux::Kernel;
-use crate::linux::debug::breakpoints::BREAKPOINT;
+use crate::linux::arch::BREAKPOINT;
+use crate::linux::{Kernel, arch};
 use schism_linux_trap::{PAGE, Pointer, Trap};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -21,7 +21,7 @@ impl Kernel {
     pub(crate) fn origin(&mut self) -> [u64; 2] {
         let thread = self.threads.current();
         let registers = &thread.context.registers;
-        *thread.origin.get_or_insert([registers.rip, registers.rsp % PAGE])
+        *thread.origin.get_or_insert([registers.pc(), registers.sp() % PAGE])
     }
 
     /// The loops that the running thread may reach before its next call.
@@ -42,7 +42,7 @@ impl Kernel {
     pub(crate) fn resume_until(&mut self, loops: &[EndlessLoop]) -> Option<Trap> {
         let places: Vec<u64> = loops.iter().map(|known| known.place).collect();
         let is_at_place = |address: u64| places.contains(&address);
-        if is_at_place(self.threads.current().context.registers.rip) {
+        if is_at_place(self.threads.current().context.registers.pc()) {
             return Some(self.run_code(true, &[]));
         }
         // After an error, the loop reaches the limit again.
@@ -52,13 +52,14 @@ impl Kernel {
         let registers = &mut self.threads.current().context.registers;
         match trap {
             Trap::Fault(fault)
-                if fault.signal == libc::SIGTRAP && is_at_place(registers.rip - 1) =>
+                if fault.signal == libc::SIGTRAP
+                    && is_at_place(arch::breakpoint_before(registers.pc())) =>
             {
-                registers.rip -= 1;
+                registers.set_pc(arch::breakpoint_before(registers.pc()));
                 None
             }
             // A tick or a step can stop there, too, and that round must count.
-            Trap::Tick | Trap::Step if is_at_place(registers.rip) => None,
+            Trap::Tick | Trap::Step if is_at_place(registers.pc()) => None,
             trap => Some(trap),
         }
     }
@@ -72,7 +73,7 @@ impl Kernel {
             for _ in 0..PART_LENGTH {
                 self.step_thread()?;
                 let registers = &self.threads.current().context.registers;
-                reached.insert((Reverse(registers.rsp), registers.rip));
+                reached.insert((Reverse(registers.sp()), registers.pc()));
             }
             repeated = Some(repeated.map_or_else(|| reached.clone(), |before| &before & &reached));
         }

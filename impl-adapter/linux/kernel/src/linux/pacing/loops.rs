@@ -6,7 +6,7 @@
 
 use super::busy_loops::LOOP_TIME_MIN;
 use crate::linux::arch::stepper::Stepper;
-use crate::linux::{Kernel, MICROSECOND, MILLISECOND, SECOND, emit};
+use crate::linux::{Kernel, MICROSECOND, MILLISECOND, SECOND, arch, emit};
 use crate::{Nanoseconds, Output};
 use schism_linux_trap::{PAGE, Pages, Pointer, Registers, TICK_MILLISECONDS, Trap};
 use std::collections::BTreeSet;
@@ -95,7 +95,7 @@ impl Kernel {
     }
 
     fn give_up_computing(&mut self) -> Option<Trap> {
-        let mut place = self.threads.current().context.registers.rip;
+        let mut place = self.threads.current().context.registers.pc();
         if let Ok(found) = self.find_endless_loop() {
             place = found.place;
             if !self.endless_loops.contains(&found) {
@@ -117,7 +117,7 @@ impl Kernel {
     pub(crate) fn describe_running_thread(&mut self) -> String {
         let running = self.processes.find(0).map(|process| process.id);
         let thread = self.threads.running().filter(|thread| Ok(thread.process) == running);
-        let Some((name, place)) = thread.map(|it| (it.name, it.context.registers.rip)) else {
+        let Some((name, place)) = thread.map(|it| (it.name, it.context.registers.pc())) else {
             return String::new();
         };
         let name = String::from_utf8_lossy(&name).replace('\0', "");
@@ -133,7 +133,7 @@ impl Kernel {
         let pause = MICROSECOND.max(before / 2).min(if is_known { PAUSE_MAX } else { late });
         thread.spin_time += pause;
         thread.sleep_until(self.clocks.now + pause);
-        let place = thread.context.registers.rip;
+        let place = thread.context.registers.pc();
         let is_tolerated = self.boot.tolerates_busy_loops && !thread.is_spared;
         self.calls += 1;
         // The thread was still in its loop after this time.
@@ -155,10 +155,7 @@ impl Kernel {
 
     fn state(&mut self) -> State {
         let context = &self.threads.current().context;
-        let mut vectors = context.vectors().to_vec();
-        // The header only says which registers the processor knows to be unused.
-        vectors[512] = 0;
-        (context.registers, vectors)
+        (context.registers, arch::comparable_vectors(context))
     }
 
     pub(crate) fn step_thread(&mut self) -> Result<(), NoLoop> {

@@ -165,7 +165,7 @@ impl Kernel {
     /// Notes that the current thread has read a clock.
     pub(crate) fn pace_reading(&mut self) {
         let thread = self.threads.current();
-        let (place, pace) = (thread.context.registers.rsp, &mut thread.pace);
+        let (place, pace) = (thread.context.registers.sp(), &mut thread.pace);
         pace.note_place(place);
         if !thread.timed_loop.is_growing() {
             pace.note_reading(&mut self.counted_streaks);
@@ -201,7 +201,7 @@ impl Kernel {
                 thread.pace.note_steps(steps);
                 if let Some(trap) = trap {
                     return trap;
-                } else if reserved.contains(&thread.context.registers.rip) {
+                } else if reserved.contains(&thread.context.registers.pc()) {
                     break;
                 }
             }

@@ -8,7 +8,7 @@ use crate::linux::calls::arguments::Call;
 use crate::linux::calls::descriptors::{Body, Descriptor};
 use crate::linux::calls::processes::Id;
 use crate::linux::calls::threads::Thread;
-use crate::linux::{Kernel, OUTPUTS, calls, emit};
+use crate::linux::{Kernel, OUTPUTS, arch, calls, emit};
 use crate::{Nanoseconds, Output, Stack, Stall, StallPoints, Stalls, kind_of_line, point_digest};
 use libc::*;
 use std::cmp::Ordering;
@@ -277,7 +277,12 @@ impl Kernel {
                     _ => return None,
                 }
             }
-            SYS_open | SYS_openat | SYS_rename | SYS_renameat | SYS_renameat2 | SYS_unlink
+            arch::SYS_open
+            | SYS_openat
+            | arch::SYS_rename
+            | SYS_renameat
+            | SYS_renameat2
+            | arch::SYS_unlink
             | SYS_unlinkat => "",
             SYS_futex if is_after => "",
             _ if is_sync(call) => "",
@@ -290,7 +295,7 @@ impl Kernel {
             call.number as u64,
             is_after.into(),
             object.len() as u64,
-            thread.context.registers.rsp % STACK_SHIFT,
+            thread.context.registers.sp() % STACK_SHIFT,
         ];
         Some((point_of(thread, &parts), position))
     }

@@ -13,8 +13,8 @@
 use super::pace::INSTRUCTIONS_PER_NANOSECOND;
 use crate::Nanoseconds;
 use crate::linux::calls::arguments::Call;
-use crate::linux::{Kernel, MICROSECOND, SECOND};
-use libc::{SYS_clock_gettime, SYS_getrusage, SYS_gettimeofday, SYS_time};
+use crate::linux::{Kernel, MICROSECOND, SECOND, arch};
+use libc::{SYS_clock_gettime, SYS_getrusage, SYS_gettimeofday};
 use schism_linux_trap::Trap;
 use std::collections::BTreeSet;
 
@@ -170,7 +170,7 @@ impl Kernel {
     /// Notes that the current thread has read a clock, and may begin to count its round.
     pub(crate) fn begin_round(&mut self) {
         let thread = self.threads.current();
-        let (place, state) = (thread.context.registers.rsp, &mut thread.timed_loop);
+        let (place, state) = (thread.context.registers.sp(), &mut thread.timed_loop);
         let is_ordinary = self.ordinary_places.contains(&place);
         let readings_min = state.readings_min(thread.id == thread.process, is_ordinary);
         state.note_reading(place, readings_min, self.clocks.now);
@@ -185,14 +185,14 @@ impl Kernel {
         let trap = self.with_stepper(|kernel, stepper| {
             let mut last_target = 0;
             while round.is_counting() {
-                let from = kernel.threads.current().context.registers.rip;
+                let from = kernel.threads.current().context.registers.pc();
                 let (steps, trap) =
                     kernel.run_steps(stepper, round.steps_max - round.steps, reserved);
                 round.steps += steps.all;
                 if let Some(trap) = trap {
                     return trap;
                 }
-                let to = kernel.threads.current().context.registers.rip;
+                let to = kernel.threads.current().context.registers.pc();
                 if to < from {
                     round.jumps += 1;
                     if std::mem::replace(&mut last_target, to) != to {
@@ -211,8 +211,10 @@ impl Kernel {
 
     /// Gives the current thread the time of the round that a call ends. Returns whether it sleeps before the call.
     pub(crate) fn sleeps_before(&mut self, call: &Call) -> bool {
-        let is_reading =
-            matches!(call.number, SYS_clock_gettime | SYS_gettimeofday | SYS_time | SYS_getrusage);
+        let is_reading = matches!(
+            call.number,
+            SYS_clock_gettime | SYS_gettimeofday | arch::SYS_time | SYS_getrusage
+        );
         let sleeps = self.end_round(is_reading) > 0;
         if sleeps {
             self.threads.current().call = Some(*call);

@@ -1,8 +1,9 @@
 //! Runs the threads of a program as coroutines of its kernel. A thread is its saved registers. It enters
 //! the kernel through a real signal, or by a jump. Nothing is pushed on its stack, which in Go has no room.
 
+use super::assembly::copy_until_fault;
+use super::registers::Registers;
 use super::{code_buffer, cpuid};
-use crate::memory::copy_until_fault;
 use crate::{
     CopiedCode, Errno, Memory, OneThread, PROGRAM_AREA, Plain, Pointer, UsedState, check, host,
     sharing,
@@ -30,17 +31,6 @@ const RDTSC: &[u8] = &[0x0f, 0x31];
 const RDTSCP: &[u8] = &[0x0f, 0x01, 0xf9];
 const CPUID: &[u8] = &[0x0f, 0xa2];
 const JUMP_TO_R11: [u8; 3] = [0x41, 0xff, 0xe3];
-
-crate::plain_struct! {
-    /// The general registers, in the order of `struct sigcontext`.
-    #[derive(PartialEq, Eq, PartialOrd, Ord)]
-    #[expect(missing_docs, reason = "the fields have the names of the registers")]
-    pub struct Registers {
-        r8: u64, r9: u64, r10: u64, r11: u64, r12: u64, r13: u64, r14: u64, r15: u64,
-        rdi: u64, rsi: u64, rbp: u64, rbx: u64, rdx: u64, rax: u64, rcx: u64, rsp: u64,
-        rip: u64, flags: u64,
-    }
-}
 
 /// A signal that an instruction has caused.
 #[derive(Clone, Copy)]

@@ -1,4 +1,4 @@
-//! The registers of a thread in gdb's layout for Linux on x86-64. That of `gdbstub_arch` lacks `fs_base`.
+//! The registers of a thread in the layouts of gdb, core files and ptrace(2). That of `gdbstub_arch` lacks `fs_base`.
 
 use crate::linux::debug::debug_protocol::ThreadState;
 use gdbstub::arch::{Arch, Registers};
@@ -12,6 +12,44 @@ const X87_TAGS: usize = 252;
 const FS_BASE: usize = 544;
 const SIZE: usize = 560;
 
+/// The size of `struct user_fpregs_struct`, with which the format of `xsave` begins.
+pub(crate) const FLOATING_POINT_SIZE: usize = 512;
+/// The type of the note, and the set of ptrace(2), with all vector registers.
+pub(crate) const VECTOR_REGISTERS: u64 = 0x202;
+
+/// The general registers, in the order of [`Registers`](schism_linux_trap::Registers).
+pub(crate) type RegisterWords = [u64; 18];
+/// `struct user_regs_struct`.
+pub(crate) type UserRegisters = [u64; 27];
+
+impl ThreadState {
+    const STACK_POINTER: usize = 15;
+    const INSTRUCTION_POINTER: usize = 16;
+    const FLAGS: usize = 17;
+    /// The segment selectors of each 64-bit process on Linux.
+    const CODE_SEGMENT: u64 = 0x33;
+    const STACK_SEGMENT: u64 = 0x2b;
+
+    pub(crate) const fn pc(&self) -> u64 {
+        self.registers[ThreadState::INSTRUCTION_POINTER]
+    }
+
+    pub(crate) const fn sp(&self) -> u64 {
+        self.registers[ThreadState::STACK_POINTER]
+    }
+}
+
+/// The `struct user_regs_struct` for [`ThreadState::registers`] and a thread pointer.
+pub(crate) const fn user_registers(registers: RegisterWords, fs: u64) -> UserRegisters {
+    let [r8, r9, r10, r11, r12, r13, r14, r15, di, si, bp, bx, dx, ax, cx, sp, ip, flags] =
+        registers;
+    let (call, cs, ss) = (u64::MAX, ThreadState::CODE_SEGMENT, ThreadState::STACK_SEGMENT);
+    [
+        r15, r14, r13, r12, bp, bx, r11, r10, r9, r8, ax, cx, dx, si, di, call, ip, cs, flags, sp,
+        ss, fs, 0, 0, 0, 0, 0,
+    ]
+}
+
 /// The parts that `xsave` has, too: their offsets in gdb's layout and in that format, and their sizes.
 fn vector_parts() -> impl Iterator<Item = (usize, usize, usize)> {
     let x87_stack = (0..8).map(|index| (164 + 10 * index, 32 + 16 * index, 10));
@@ -19,9 +57,9 @@ fn vector_parts() -> impl Iterator<Item = (usize, usize, usize)> {
     x87_stack.chain([control, status, xmm, mxcsr])
 }
 
-pub(crate) enum Amd64 {}
+pub(crate) enum Architecture {}
 
-impl Arch for Amd64 {
+impl Arch for Architecture {
     type Usize = u64;
     type Registers = RegisterFile;
     type BreakpointKind = usize;

@@ -4,8 +4,8 @@
 //! followed by a use of its result. The runtime may free or copy code at any time, so each change checks it again.
 
 use crate::linux::Kernel;
+use crate::linux::arch::BREAKPOINT;
 use crate::linux::calls::address_space::Region;
-use crate::linux::debug::breakpoints::BREAKPOINT;
 use iced_x86::{Decoder, DecoderOptions, Instruction, Mnemonic};
 use schism_linux_trap::Pointer;
 

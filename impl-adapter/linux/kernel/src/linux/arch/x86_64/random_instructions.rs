@@ -1,9 +1,10 @@
 //! Lets `rdrand` and `rdseed` follow the seed, and `rdpid` name one processor. A processor cannot trap them, so they
 //! are replaced by an invalid instruction when their file is mapped.
 
+use super::instructions::find_opcode;
 use crate::linux::Kernel;
 use crate::linux::calls::address_space::Region;
-use crate::linux::calls::loader::{Executable, find_opcode};
+use crate::linux::calls::loader::Executable;
 use iced_x86::{Decoder, DecoderOptions, Mnemonic};
 use schism_linux_trap::{Pointer, Registers, from_bytes};
 use std::collections::BTreeMap;

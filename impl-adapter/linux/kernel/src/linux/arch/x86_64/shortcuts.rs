@@ -1,9 +1,10 @@
 //! Lets frequent calls jump into the kernel, which is several times faster than a signal: those of the
 //! vDSO, and those whose code is rewritten after some uses.
 
+use super::instructions::find_opcode;
 use crate::linux::Kernel;
 use crate::linux::calls::address_space::Region;
-use crate::linux::calls::loader::{Executable, find_opcode};
+use crate::linux::calls::loader::Executable;
 use iced_x86::Code;
 use schism_linux_trap::{Errno, Host, PAGE, Pages, Pointer, Registers, bytes_of, jump_to_kernel};
 use std::cell::Cell;

@@ -2,8 +2,9 @@
 
 use super::cursor::Cursor;
 use super::libraries::{self, export};
+use crate::linux::arch::gdb::{FLOATING_POINT_SIZE, UserRegisters, user_registers};
 use crate::linux::calls::loader::{Header, Segment};
-use crate::linux::debug::debug_protocol::{Mapping, ProcessState, user_registers};
+use crate::linux::debug::debug_protocol::{Mapping, ProcessState};
 use libc::{PF_R, PF_W, PF_X, PROT_EXEC, PROT_READ, PROT_WRITE};
 use schism_base::result_file;
 use schism_linux_trap::{PAGE, Plain, bytes_of, plain_struct};
@@ -20,8 +21,6 @@ const MAPPING_SIZE_MAX: u64 = 64 << 30;
 /// The address of an added segment with the real paths of the libraries. No program has memory there.
 const PATHS_ADDRESS: u64 = 0x7fff_f000_0000;
 const NT_FILE: i32 = 0x4649_4c45;
-/// The size of `struct user_fpregs_struct`, with which the format of `xsave` begins.
-const FLOATING_POINT_SIZE: usize = 512;
 /// The highest bits of an entry in proc_pid_pagemap(5).
 const PRESENT_OR_SWAPPED: u8 = 0xc0;
 const OF_FILE: u8 = 0x20;
@@ -30,7 +29,7 @@ plain_struct! {
     /// `struct elf_prstatus`.
     struct ThreadStatus {
         signal_info: [i32; 3], signal: i32, masks: [u64; 2], ids: [i32; 4], times: [u64; 8],
-        registers: [u64; 27], has_floating_point: u64,
+        registers: UserRegisters, has_floating_point: u64,
     }
 }
 

@@ -3,7 +3,7 @@
 use super::core_file;
 use super::cursor::{Cursor, Halt, UserTraps};
 use super::libraries::{self, Library, export};
-use crate::linux::arch::gdb::{Amd64, RegisterFile};
+use crate::linux::arch::gdb::{Architecture, RegisterFile};
 use crate::linux::debug::debug_protocol::{Mapping, Query, ThreadState, Watch};
 use gdbstub::common::{Pid, Signal, Tid};
 use gdbstub::stub::MultiThreadStopReason as StopReason;
@@ -126,9 +126,8 @@ impl<'a> Stub<'a> {
     /// The thread in which gdb has prepared the call of a function, with a new frame and a new instruction pointer.
     fn calling_thread(&self) -> Option<i32> {
         let old = self.overwritten.as_ref()?;
-        let new = self.thread(to_tid(old.id)).ok()?.registers;
-        let [stack, next] = [ThreadState::STACK_POINTER, ThreadState::INSTRUCTION_POINTER];
-        (new[stack] < old.registers[stack] && new[next] != old.registers[next]).then_some(old.id)
+        let new = self.thread(to_tid(old.id)).ok()?;
+        (new.sp() < old.sp() && new.pc() != old.pc()).then_some(old.id)
     }
 
     /// Carries out the motion. If that is interrupted or fails, the process goes back, and `explain` gets the reason.
@@ -185,10 +184,10 @@ macro_rules! supports {
 }
 
 impl Target for Stub<'_> {
-    type Arch = Amd64;
+    type Arch = Architecture;
     type Error = io::Error;
 
-    fn base_ops(&mut self) -> BaseOps<'_, Amd64, io::Error> {
+    fn base_ops(&mut self) -> BaseOps<'_, Architecture, io::Error> {
         BaseOps::MultiThread(self)
     }
 

@@ -10,7 +10,7 @@ use crate::linux::files::inotify::EVENTS_MAX;
 use crate::linux::network::interfaces::{GATEWAY, Interface};
 use crate::linux::network::options::BUFFER_SIZE_MAX;
 use crate::linux::network::tcp::BUFFER_SIZE;
-use crate::linux::{Kernel, Random, SECOND};
+use crate::linux::{Kernel, Random, SECOND, arch};
 use Content::{Computed, Fixed, Tree};
 use libc::{AF_INET, AF_INET6};
 use std::net::{IpAddr, Ipv4Addr};
@@ -27,7 +27,7 @@ enum Content {
 static FILES: &[(&str, Content)] = &[
     ("/proc/cgroups", Fixed(CONTROLLERS)),
     ("/proc/cmdline", Fixed("root=/dev/vda rw")),
-    ("/proc/cpuinfo", Computed(describe_processors)),
+    ("/proc/cpuinfo", Computed(|_| lines((0..PROCESSORS).map(arch::describe_processor)))),
     ("/proc/diskstats", Fixed(" 254       0 vda 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0")),
     ("/proc/filesystems", Fixed("nodev\tsysfs\nnodev\ttmpfs\nnodev\tproc\nnodev\tcgroup2\n\text4")),
     ("/proc/loadavg", Computed(describe_load)),
@@ -151,19 +151,6 @@ fn boot_id(boot: &crate::Boot) -> String {
 
 fn new_uuid(kernel: &Kernel) -> String {
     uuid(Random(kernel.boot.seed ^ kernel.clocks.now).next() ^ u64::from(kernel.calls))
-}
-
-fn describe_processors(_: &Kernel) -> String {
-    const FLAGS: &str = "fpu tsc cx8 cmov clflush mmx fxsr sse sse2 syscall nx lm constant_tsc pni ssse3 \
-                         cx16 sse4_1 sse4_2 popcnt hypervisor lahf_lm";
-    lines((0..PROCESSORS).map(|index| {
-        format!(
-            "processor\t: {index}\nvendor_id\t: Simulated\ncpu family\t: 6\nmodel\t\t: 1\n\
-             model name\t: Simulated processor\nstepping\t: 1\ncpu MHz\t\t: 1000.000\n\
-             cache size\t: 1024 KB\nphysical id\t: 0\nsiblings\t: {PROCESSORS}\ncore id\t\t: {index}\n\
-             cpu cores\t: {PROCESSORS}\nflags\t\t: {FLAGS}\nbogomips\t: 2000.00\ncache_alignment\t: 64\n"
-        )
-    }))
 }
 
 fn processor_file(_: &Kernel, name: &str) -> Option<Special> {

@@ -3,10 +3,10 @@
 #![expect(non_upper_case_globals, reason = "libc names the calls")]
 
 use super::HOOK_FOLDER;
-use crate::linux::Kernel;
 use crate::linux::calls::arguments::Call;
 use crate::linux::calls::descriptors::{Descriptor, ObjectId, OpenFlags};
 use crate::linux::files::WORKING_DIRECTORY;
+use crate::linux::{Kernel, arch};
 use libc::*;
 use schism_linux_trap::Pointer;
 
@@ -55,17 +55,29 @@ impl Kernel {
             },
             // Rust asks like this for the keys of its hash tables. Copies share them, like those of the interpreter.
             SYS_getrandom if second == 16 && third as u32 == GRND_INSECURE => Use::Private,
-            SYS_getrandom | SYS_gettimeofday | SYS_time | SYS_getppid | SYS_gettid
-            | SYS_getpgrp => Use::Draw,
+            SYS_getrandom
+            | SYS_gettimeofday
+            | arch::SYS_time
+            | SYS_getppid
+            | SYS_gettid
+            | arch::SYS_getpgrp => Use::Draw,
             SYS_getpid => Use::Id,
             // The timeouts of the interpreter's own threads may pass early in a copy.
             SYS_futex => match second as i32 & FUTEX_CMD_MASK {
                 FUTEX_WAIT | FUTEX_WAIT_BITSET if is_main && fourth != 0 => Use::Effect,
                 _ => Use::Private,
             },
-            SYS_epoll_wait | SYS_epoll_pwait if is_main && fourth as i32 > 0 => Use::Effect,
-            SYS_epoll_wait | SYS_epoll_pwait | SYS_read | SYS_pread64 | SYS_readv | SYS_write
-            | SYS_writev | SYS_close | SYS_getdents64 | SYS_fadvise64 => self.use_objects(&[first]),
+            arch::SYS_epoll_wait | SYS_epoll_pwait if is_main && fourth as i32 > 0 => Use::Effect,
+            arch::SYS_epoll_wait
+            | SYS_epoll_pwait
+            | SYS_read
+            | SYS_pread64
+            | SYS_readv
+            | SYS_write
+            | SYS_writev
+            | SYS_close
+            | SYS_getdents64
+            | SYS_fadvise64 => self.use_objects(&[first]),
             SYS_epoll_ctl => self.use_objects(&[first, third]),
             SYS_fcntl => match second as i32 {
                 F_GETFD | F_SETFD | F_GETFL | F_SETFL => Use::Private,
@@ -77,13 +89,15 @@ impl Kernel {
                 _ => Use::Effect,
             },
             SYS_openat => self.use_file(first, second, OpenFlags(third as i32)),
-            SYS_open => self.use_file(here, first, OpenFlags(second as i32)),
+            arch::SYS_open => self.use_file(here, first, OpenFlags(second as i32)),
             SYS_newfstatat | SYS_statx | SYS_readlinkat | SYS_faccessat | SYS_faccessat2 => {
                 self.use_path(first, second, false)
             }
-            SYS_stat | SYS_lstat | SYS_readlink | SYS_access | SYS_statfs => {
-                self.use_path(here, first, false)
-            }
+            arch::SYS_stat
+            | arch::SYS_lstat
+            | arch::SYS_readlink
+            | arch::SYS_access
+            | SYS_statfs => self.use_path(here, first, false),
             SYS_clone if first as i32 & CLONE_THREAD != 0 => Use::Id,
             SYS_prlimit64 if first as i32 != 0 => Use::Effect,
             SYS_rt_sigreturn => Use::Signal,
@@ -129,9 +143,19 @@ const fn classify_by_number(number: i64) -> Use {
     match number {
         SYS_mmap | SYS_munmap | SYS_mprotect | SYS_mremap | SYS_madvise | SYS_brk
         | SYS_membarrier | SYS_pkey_alloc => Use::Private,
-        SYS_rt_sigaction | SYS_rt_sigprocmask | SYS_sigaltstack | SYS_arch_prctl | SYS_prctl
-        | SYS_set_tid_address | SYS_set_robust_list | SYS_rseq | SYS_prlimit64 | SYS_getrlimit
-        | SYS_setrlimit | SYS_umask | SYS_sched_yield => Use::Private,
+        SYS_rt_sigaction
+        | SYS_rt_sigprocmask
+        | SYS_sigaltstack
+        | arch::SYS_arch_prctl
+        | SYS_prctl
+        | SYS_set_tid_address
+        | SYS_set_robust_list
+        | SYS_rseq
+        | SYS_prlimit64
+        | SYS_getrlimit
+        | SYS_setrlimit
+        | SYS_umask
+        | SYS_sched_yield => Use::Private,
         SYS_getuid
         | SYS_geteuid
         | SYS_getgid
@@ -146,13 +170,22 @@ const fn classify_by_number(number: i64) -> Use {
         | SYS_sched_getaffinity
         | SYS_sched_getparam
         | SYS_sched_getscheduler => Use::Private,
-        SYS_fstat | SYS_lseek | SYS_pipe | SYS_pipe2 | SYS_eventfd2 | SYS_epoll_create1 => {
+        SYS_fstat | SYS_lseek | arch::SYS_pipe | SYS_pipe2 | SYS_eventfd2 | SYS_epoll_create1 => {
             Use::Private
         }
         // These are missing, and programs do without them.
         SYS_clone3 | SYS_io_uring_setup => Use::Private,
-        SYS_clone | SYS_fork | SYS_vfork | SYS_execve | SYS_wait4 | SYS_exit | SYS_exit_group
-        | SYS_dup | SYS_dup2 | SYS_dup3 | SYS_chdir => Use::Family,
+        SYS_clone
+        | arch::SYS_fork
+        | arch::SYS_vfork
+        | SYS_execve
+        | SYS_wait4
+        | SYS_exit
+        | SYS_exit_group
+        | SYS_dup
+        | arch::SYS_dup2
+        | SYS_dup3
+        | SYS_chdir => Use::Family,
         _ => Use::Effect,
     }
 }
