@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 mod circles;
 mod despite_stalls;
+mod kernel;
 mod language;
 mod links;
 mod stages;
