@@ -10,35 +10,12 @@ use schism::verdict::Failure;
 use schism_properties::measurements::{DurationHistogram, Measurements};
 use schism_recording::behaviour::{Account, Entry, LevelCoverage, SmallCaseCoverage, Topic};
 use schism_search::saved_failure::NeighbourResult;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::num::NonZeroU64;
 use std::path::Path;
 
 /// Version of all objects. It increases if a field changes its meaning.
 pub(crate) const VERSION: u32 = 1;
-
-/// Parses an object that Schism has stored with a version up to `latest`. `origin` names the command that writes it.
-///
-/// The version is checked first, because the fields of another one may parse and mean something else.
-pub(crate) fn parse_stored<T: DeserializeOwned>(
-    text: &str,
-    latest: u32,
-    origin: &str,
-) -> Result<T, String> {
-    #[derive(Deserialize)]
-    struct Versioned {
-        version: NonZeroU64,
-    }
-    let text = text.trim_start_matches('\u{feff}');
-    let foreign = |error| format!("it was not written by {origin}: {error}");
-    let Versioned { version } = serde_json::from_str(text).map_err(foreign)?;
-    if version.get() > latest.into() {
-        return Err(format!("it has version {version}, which needs a later release of Schism"));
-    }
-    serde_json::from_str(text).map_err(foreign)
-}
 
 /// An object with these fields, in this order, that can be serialized. Unlike
 /// [`serde_json::json`], it keeps the order.

@@ -70,6 +70,7 @@ mod json;
 mod junit;
 mod list;
 pub mod matrix;
+mod migrate;
 mod mutant;
 mod openmetrics;
 mod options;

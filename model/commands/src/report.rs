@@ -4,23 +4,23 @@ use crate::Cli;
 use crate::args;
 use crate::console::{CliError, Console, Exit};
 use crate::html::HtmlOutput;
-use crate::json::{JsonOutput, VERSION, parse_stored};
+use crate::json::JsonOutput;
 use crate::junit;
+use crate::migrate;
 use crate::output_file::OutputFile;
 use crate::program::Program;
 use crate::run_store::DEFAULT_STORE;
 use failure_name::ListedFailure;
 use join::{JoinedRuns, Replay};
-use serde::Deserialize;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 mod corpus;
-mod failure_name;
+pub(crate) mod failure_name;
 mod format;
 mod join;
 mod recheck;
-mod stored_run;
+pub(crate) mod stored_run;
 
 /// The page, unless the user names another file.
 const DEFAULT_PAGE: &str = "target/schism/report.html";
@@ -85,13 +85,6 @@ fn read_earlier(
     path: &Path,
     console: &mut Console<'_, '_>,
 ) -> Result<Option<Vec<ListedFailure>>, CliError> {
-    #[derive(Deserialize)]
-    struct EarlierReport {
-        failures: Vec<ListedFailure>,
-        /// The results of other commands lack this field.
-        #[serde(rename = "gone")]
-        _gone: serde::de::IgnoredAny,
-    }
     let name = path.display();
     let text = match std::fs::read_to_string(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -100,8 +93,6 @@ fn read_earlier(
         }
         text => text.map_err(|error| CliError::new(format!("cannot read {name}: {error}")))?,
     };
-    let earlier: EarlierReport = parse_stored(&text, VERSION, "`report --json`")
-        .map_err(|reason| CliError::new(format!("cannot read {name}: {reason}")))?;
-    let respell = |it: ListedFailure| ListedFailure { name: it.name.in_current_spelling(), ..it };
-    Ok(Some(earlier.failures.into_iter().map(respell).collect()))
+    let failures = migrate::report::parse(&text);
+    failures.map(Some).map_err(|reason| CliError::new(format!("cannot read {name}: {reason}")))
 }

@@ -3,7 +3,7 @@
 use super::{Figures, Matrix, MatrixRow, PromiseVerdict};
 use crate::args;
 use crate::console::{CliError, Console, Exit};
-use crate::json::{VERSION, parse_stored};
+use crate::migrate;
 use schism_report::explain::{join_lines, labelled};
 use serde::Serialize;
 use std::path::Path;
@@ -13,7 +13,7 @@ pub(super) fn read(path: &Path, args: &args::Matrix) -> Result<Matrix, CliError>
     let name = path.display();
     let text = std::fs::read_to_string(path)
         .map_err(|error| CliError::new(format!("cannot read {name}: {error}")))?;
-    let old: Matrix = parse_stored(&text, VERSION, "`matrix --json`")
+    let old = migrate::baseline::parse(&text)
         .map_err(|reason| CliError::new(format!("cannot read {name}: {reason}")))?;
     if (old.seed, old.runs) != (args.seed, args.cases) {
         return Err(CliError::new(format!(

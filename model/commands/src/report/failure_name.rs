@@ -5,13 +5,12 @@ use schism::verdict::Failure;
 use schism_core::fault::FaultKind;
 use schism_recording::trace::FaultHit;
 use schism_search::identity::{FaultKinds, Identity};
-use schism_search::saved_failure::current_clause;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A report has one entry for each name. Those of earlier releases lack the optional parts.
+/// A report has one entry for each name.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct FailureName {
+pub(crate) struct FailureName {
     pub target: String,
     pub property: String,
     pub clause: String,
@@ -24,15 +23,6 @@ pub(super) struct FailureName {
 }
 
 impl FailureName {
-    /// The name as this release spells it. Earlier ones had other clauses, and wrote some causes into them.
-    pub(super) fn in_current_spelling(self) -> FailureName {
-        let clause = current_clause(&self.clause).to_owned();
-        let failure = Failure { property: self.property.clone(), clause };
-        let cause = self.cause.clone().or_else(|| failure.cause().map(str::to_owned));
-        let detail = self.detail.clone().or_else(|| failure.detail().map(str::to_owned));
-        FailureName { clause: failure.wide_clause().to_owned(), cause, detail, ..self }
-    }
-
     fn to_failure(&self) -> Failure {
         let failure = Failure { property: self.property.clone(), clause: self.clause.clone() };
         let [cause, detail, service, group] =
@@ -59,11 +49,10 @@ impl FailureName {
 
 /// The parts of an [`Identity`] that are not in the name.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Variant {
+pub(crate) struct Variant {
     /// The kinds of fault.
     needs: Vec<String>,
-    /// Empty in the runs of earlier releases.
-    #[serde(default)]
+    /// Empty if they were not recorded.
     hits: Vec<Hit>,
     /// A digest in hexadecimal digits.
     message: Option<String>,
@@ -92,11 +81,10 @@ impl Variant {
 
 /// An entry in the failures of a report.
 #[derive(Deserialize)]
-pub(super) struct ListedFailure {
+pub(crate) struct ListedFailure {
     #[serde(flatten)]
     pub name: FailureName,
-    /// Empty in reports of earlier releases.
-    #[serde(default)]
+    /// Empty if they were not recorded.
     pub identities: BTreeSet<Variant>,
 }
 

@@ -426,11 +426,7 @@ fn group_failures(
                 group: failure.group.clone(),
             };
             let is_explained = position == 0 && run.verdict() == CheckVerdict::Fail;
-            groups.entry(name.in_current_spelling()).or_default().push(Sighting {
-                run,
-                failure,
-                is_explained,
-            });
+            groups.entry(name).or_default().push(Sighting { run, failure, is_explained });
         }
     }
     let join = |(name, sightings): (FailureName, Vec<Sighting<'_>>)| {
@@ -525,8 +521,7 @@ impl Sighting<'_> {
             }
             // These commands have the options of the search.
             let find = |wanted| article.commands.iter().find(|(label, _)| *label == wanted);
-            // Earlier releases had the label `elsewhere` in place of `reproduce`.
-            replay = ["reproduce", "elsewhere", "replay"]
+            replay = ["reproduce", "replay"]
                 .into_iter()
                 .find_map(find)
                 .map(|(_, text)| text.clone())

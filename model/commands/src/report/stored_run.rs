@@ -2,9 +2,10 @@
 
 use super::failure_name::Variant;
 use crate::console::{CliError, Console};
-use crate::json::{AccountEntry, parse_stored};
+use crate::json::AccountEntry;
+use crate::migrate::run_directory::{parse_article, parse_run};
 use schism::check::CheckVerdict;
-use schism::internal::run_folder::{ARTICLE_FILE, RUN_FILE, VERSION, is_run_name};
+use schism::internal::run_folder::{ARTICLE_FILE, RUN_FILE, is_run_name};
 use schism_report::html_report::Article;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +19,7 @@ const SHARDS_MAX: u32 = 10_000;
 
 /// The content of `run.json`.
 #[derive(Deserialize)]
-pub(super) struct StoredRun {
+pub(crate) struct StoredRun {
     #[serde(skip)]
     pub folder: PathBuf,
     pub command: String,
@@ -43,15 +44,15 @@ pub(super) struct StoredRun {
 
 /// A condition that a check requires, and the number of cases that reached it.
 #[derive(Deserialize)]
-pub(super) struct Condition {
+pub(crate) struct Condition {
     pub name: String,
     pub cases: u64,
 }
 
 #[derive(Deserialize)]
-pub(super) struct Search {
+pub(crate) struct Search {
     pub key: String,
-    /// `None` for Rust nodes, and in the runs of earlier releases.
+    /// `None` for Rust nodes, and if it was not recorded.
     pub build: Option<String>,
     pub seed: u64,
     pub shard: u32,
@@ -62,14 +63,14 @@ pub(super) struct Search {
 }
 
 #[derive(Deserialize)]
-pub(super) struct StoredFailure {
+pub(crate) struct StoredFailure {
     pub property: String,
     pub clause: String,
     pub cause: Option<String>,
     pub detail: Option<String>,
     pub service: Option<String>,
     pub group: Option<String>,
-    /// Runs of earlier releases have none.
+    /// `None` if it was not recorded.
     pub identity: Option<Variant>,
     pub steps: Option<u64>,
     pub faults: Option<u64>,
@@ -82,11 +83,11 @@ pub(super) struct StoredFailure {
 
 /// The content of `page.json`.
 #[derive(Deserialize)]
-struct StoredArticle {
+pub(crate) struct StoredArticle {
     headline: String,
     paragraphs: Vec<String>,
     facts: Vec<(String, String)>,
-    commands: Vec<(String, String)>,
+    pub commands: Vec<(String, String)>,
     data: String,
     report: String,
 }
@@ -154,8 +155,7 @@ pub(super) fn describe_skipped(path: &Path, reason: &str) -> String {
 }
 
 fn read_article(path: &Path) -> Result<StoredArticle, String> {
-    let text = read_file(path)?;
-    serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| error.to_string())
+    parse_article(&read_file(path)?)
 }
 
 /// Reads a regular file. Links are not followed, so that a folder cannot put other files into a report.
@@ -242,7 +242,7 @@ fn subfolders(folder: &Path, console: &mut Console<'_, '_>) -> std::io::Result<V
 }
 
 fn parse(text: &str) -> Result<StoredRun, String> {
-    let run: StoredRun = parse_stored(text, VERSION, "a run")?;
+    let run = parse_run(text)?;
     let is_impossible = |search: &Search| {
         search.shards > SHARDS_MAX || !(1..=search.shards).contains(&search.shard)
     };
