@@ -8,6 +8,7 @@ use check_file::{FIRST_BUDGET, check_file};
 use report::HistoryResult;
 use schism::error::Error;
 use schism_analyses::streaming::ReadOptions;
+use schism_base::text::read_text;
 use schism_core::campaign;
 use schism_core::campaign::{CaseTimeout, Effort, StopFlag};
 use schism_history::consistency::ConsistencyModel;
@@ -16,7 +17,6 @@ use schism_history::invariants;
 use schism_history::isolation::Isolation;
 use schism_history::spec::workload::Workload;
 use schism_report::explain::format_number;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -174,9 +174,9 @@ fn read_expected_verdicts(
     common: &HistoryFile,
 ) -> Result<Vec<HistoryFile>, CliError> {
     let name = table.display();
-    let text = fs::read_to_string(table)
-        .map_err(|error| CliError::new(format!("cannot read {name}: {error}")))?;
-    let mut lines = text.trim_start_matches('\u{feff}').lines();
+    let text =
+        read_text(table).map_err(|error| CliError::new(format!("cannot read {name}: {error}")))?;
+    let mut lines = text.lines();
     let heads: Vec<&str> = lines.next().unwrap_or_default().split('\t').map(str::trim).collect();
     let column = |head: &str| {
         let column = heads.iter().position(|known| *known == head);

@@ -47,7 +47,7 @@ impl Content {
         let mut bytes = Vec::new();
         File::open(path).ok()?.take(BEGINNING_MAX).read_to_end(&mut bytes).ok()?;
         let text = String::from_utf8_lossy(&bytes);
-        let text = text.trim_start_matches('\u{feff}');
+        let text = schism_base::text::without_mark(&text);
         let start: String = text.split_whitespace().take(4).collect();
         let name = path.file_name()?.to_string_lossy().to_lowercase();
         let (_, extension) = name.trim_end_matches(".gz").rsplit_once('.').unwrap_or_default();

@@ -1,7 +1,9 @@
-//! Turns a file or pipe into pieces of text. It unpacks gzip, and decodes UTF-16 and Latin-1.
+//! Turns a file or pipe into pieces of text. It unpacks gzip, and decodes UTF-16.
 
-use super::{Options, Problem, tables};
+use super::{Options, Problem};
 use crate::error::Error;
+use encoding_rs::{Encoding, UTF_8};
+use encoding_rs_io::DecodeReaderBytesBuilder;
 use flate2::read::MultiGzDecoder;
 use std::fs::File;
 use std::io::{self, Cursor, Read, Write};
@@ -16,7 +18,10 @@ const PIECE: usize = 1 << 20;
 /// Largest size of a piece, and so of a line or event.
 const PIECE_MAX: usize = 64 << 20;
 
-pub(super) const NOT_TEXT: &str = "it is not UTF-8 text";
+pub(super) const NOT_TEXT: &str = "it is not UTF-8 text; save it as UTF-8";
+
+/// The character U+FFFD, which the decoder writes in place of invalid UTF-16.
+const REPLACEMENT: &[u8] = "\u{fffd}".as_bytes();
 
 /// Gets a piece, whether it is the last one, and the number of its first line. Advances the line,
 /// and returns the number of bytes that it has used.
@@ -27,6 +32,7 @@ pub struct Source<'a> {
     name: String,
     input: Box<dyn Read + 'a>,
     is_compressed: bool,
+    is_utf16: bool,
     length: Option<u64>,
     /// Bytes that were read but not parsed, and the number of their first line.
     unparsed: Vec<u8>,
@@ -66,6 +72,7 @@ impl<'a> Source<'a> {
             name: name.to_owned(),
             input: Box::new(input),
             is_compressed: false,
+            is_utf16: false,
             length: None,
             unparsed: Vec::new(),
             line: 1,
@@ -86,19 +93,12 @@ impl<'a> Source<'a> {
             self.input = Box::new(MultiGzDecoder::new(self.take_input()));
             self.fill()?;
         }
-        if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] = self.unparsed[..] {
-            let unit =
-                if self.unparsed[0] == 0xff { u16::from_le_bytes } else { u16::from_be_bytes };
+        if let Some((encoding, _)) = Encoding::for_bom(&self.unparsed) {
+            self.is_utf16 = encoding != UTF_8;
+            // Invalid UTF-8 passes unchanged, so that its error can name the line.
+            let mut decoder = DecodeReaderBytesBuilder::new();
             self.input =
-                Box::new(Utf16 { input: self.take_input(), unit, decoded: Cursor::default() });
-            self.fill()?;
-        }
-        if self.unparsed.starts_with("\u{feff}".as_bytes()) {
-            self.unparsed.drain(..'\u{feff}'.len_utf8());
-        } else if let (_, false) = self.beginning()
-            && tables::has_header(&String::from_utf8_lossy(&self.unparsed))
-        {
-            self.input = Box::new(Latin1 { input: self.take_input(), decoded: Cursor::default() });
+                Box::new(decoder.utf8_passthru(true).strip_bom(true).build(self.take_input()));
             self.fill()?;
         }
         Ok(())
@@ -137,8 +137,15 @@ impl<'a> Source<'a> {
     ///
     /// # Errors
     /// Reading or writing fails.
-    pub fn copy_to(mut self, output: &mut dyn Write) -> io::Result<u64> {
-        io::copy(&mut self.take_input(), output)
+    pub fn copy_to(mut self, output: &mut dyn Write) -> io::Result<()> {
+        self.piece = PIECE;
+        while !self.has_ended {
+            // The last bytes stay, so that `fill` sees each character whole.
+            let length = self.unparsed.len().saturating_sub(REPLACEMENT.len());
+            output.write_all(self.unparsed.drain(..length).as_slice())?;
+            self.fill().map_err(io::Error::other)?;
+        }
+        output.write_all(&self.unparsed)
     }
 
     /// The text that is in memory, and whether all its bytes are valid.
@@ -198,6 +205,10 @@ impl<'a> Source<'a> {
         let gzip = if self.is_compressed { "it starts like a gzip file, but " } else { "" };
         self.has_ended =
             read.map_err(|why| self.error((self.line, format!("{gzip}{why}"))))? < wanted;
+        // Different values could otherwise become equal.
+        if self.is_utf16 && self.unparsed.windows(REPLACEMENT.len()).any(|it| it == REPLACEMENT) {
+            return Err(self.error((self.line, "it is invalid UTF-16 text".to_owned())));
+        }
         Ok(())
     }
 }
@@ -211,50 +222,5 @@ fn valid_text(bytes: &[u8], last: bool) -> (&str, bool) {
             let text = std::str::from_utf8(&bytes[..error.valid_up_to()]).unwrap_or_default();
             (text, !last && error.error_len().is_none())
         }
-    }
-}
-
-/// Converts UTF-16, which Windows PowerShell writes when output is redirected, to UTF-8.
-struct Utf16<'a> {
-    input: Box<dyn Read + 'a>,
-    unit: fn([u8; 2]) -> u16,
-    decoded: Cursor<String>,
-}
-
-impl Read for Utf16<'_> {
-    fn read(&mut self, output: &mut [u8]) -> io::Result<usize> {
-        if self.decoded.position() == self.decoded.get_ref().len() as u64 {
-            let mut bytes = Vec::new();
-            (&mut self.input).take(1 << 16).read_to_end(&mut bytes)?;
-            // Keep the halves of a surrogate pair together.
-            if let Some(0xd800..0xdc00) = bytes.last_chunk().copied().map(self.unit) {
-                (&mut self.input).take(2).read_to_end(&mut bytes)?;
-            }
-            let (pairs, rest) = bytes.as_chunks();
-            let text: Result<String, _> =
-                char::decode_utf16(pairs.iter().copied().map(self.unit)).collect();
-            let text = text.ok().filter(|_| rest.is_empty());
-            self.decoded =
-                Cursor::new(text.ok_or_else(|| io::Error::other("it is invalid UTF-16 text"))?);
-        }
-        self.decoded.read(output)
-    }
-}
-
-/// Converts a table that a spreadsheet has saved in a code page of Windows to UTF-8. Other pages
-/// than Latin-1 give wrong letters, but equal texts stay equal and different ones different.
-struct Latin1<'a> {
-    input: Box<dyn Read + 'a>,
-    decoded: Cursor<String>,
-}
-
-impl Read for Latin1<'_> {
-    fn read(&mut self, output: &mut [u8]) -> io::Result<usize> {
-        if self.decoded.position() == self.decoded.get_ref().len() as u64 {
-            let mut bytes = Vec::new();
-            (&mut self.input).take(1 << 16).read_to_end(&mut bytes)?;
-            self.decoded = Cursor::new(bytes.into_iter().map(char::from).collect());
-        }
-        self.decoded.read(output)
     }
 }

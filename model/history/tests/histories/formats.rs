@@ -246,11 +246,24 @@ fn tables_are_read_as_spreadsheets_save_them() {
         (b"sep=;\r\nOp;Value;Start;End;;\r\nwrite;1;0,5;1,25;;\r\n;;;;;\r\nread;1;2;3;;", 3, 5),
         (b"op, value, start, end, \"a\nb\"\nwrite, \"1\" , 1, 2, \"x,y\"\n# a,\"b\nread, 1, 3, 4\n", 3, 5),
         (b"Run\rop,value,start,end\rwrite,1,1,2\r\rread,1,3,4\r", 3, 5),
-        (b"op,value,start,end,Gr\xf6\xdfe\nwrite,1,1,2,5\" disk\nread,1,3,4,\xe9\n", 2, 3),
+        (b"op,value,start,end,size\nwrite,1,1,2,5\" disk\nread,1,3,4,\n", 2, 3),
     ] {
         let expected = vec![format!("{first} write k0 1"), format!("{second} read k0")];
         assert_eq!(rows(bytes), Ok(expected), "{}", bytes.escape_ascii());
     }
+}
+
+#[test]
+fn text_that_cannot_be_decoded_exactly_is_refused() {
+    let latin1 = rows(b"op,value,start,end\nwrite,\xe9,1,2\n");
+    assert_eq!(latin1, Err("f:2: it is not UTF-8 text; save it as UTF-8".to_owned()));
+    let table = |value: &[u16]| -> Vec<u8> {
+        let start = "\u{feff}op,value,start,end\nwrite,".encode_utf16();
+        let units = start.chain(value.iter().copied()).chain(",1,2\n".encode_utf16());
+        units.flat_map(u16::to_be_bytes).collect()
+    };
+    assert_eq!(rows(&table(&[0x31])), Ok(vec!["2 write k0 1".to_owned()]));
+    assert_eq!(rows(&table(&[0xd800])), Err("f:1: it is invalid UTF-16 text".to_owned()));
 }
 
 #[test]

@@ -79,13 +79,16 @@ fn a_line_without_an_end_is_refused_whatever_its_length() {
 #[test]
 fn bytes_that_are_no_text_are_refused_with_their_line() {
     wrong(&b"\xff\xfeI"[..], "f:1: it is invalid UTF-16 text");
-    wrong(&b"\xff\xffI\0"[..], "f:1: it is not UTF-8 text");
-    wrong(GOOD.chain(&b"I 0 9 w 0 \xc3\x28 0\n"[..]), "f:5: it is not UTF-8 text");
+    wrong(&b"\xff\xffI\0"[..], "f:1: it is not UTF-8 text; save it as UTF-8");
+    wrong(
+        GOOD.chain(&b"I 0 9 w 0 \xc3\x28 0\n"[..]),
+        "f:5: it is not UTF-8 text; save it as UTF-8",
+    );
     // A character that is split between two pieces is read correctly.
     let umlauts = "{:process 0 :type :invoke :f :write :value \"ä\"}\n{:process 0 :type :ok \
                    :f :write :value \"ä\"}\n";
     assert_eq!(told(umlauts.repeat(30_000).as_bytes()), Ok(30_000));
-    wrong(&"{:process 0 :f \"ä".as_bytes()[..17], "f:1: it is not UTF-8 text");
+    wrong(&"{:process 0 :f \"ä".as_bytes()[..17], "f:1: it is not UTF-8 text; save it as UTF-8");
 }
 
 #[test]
