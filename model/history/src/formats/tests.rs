@@ -246,4 +246,5 @@ fn decimals_and_dates_are_exact() {
     ] {
         assert_eq!(parse_date_time(text), Some(millis * 1_000_000), "{text}");
     }
+    assert_eq!(parse_date_time("2023-02-29 10:00:00"), None);
 }

@@ -1,11 +1,14 @@
 //! Parses the timestamps of events, and notices if they contradict the order of the lines.
 
 use super::syntax::{Form, plain_decimal};
+use jiff::civil::Date;
 
 /// Billionths of the file's unit of time. Only the order of timestamps matters.
 pub(super) type Timestamp = i128;
 
 const UNIT: Timestamp = 1_000_000_000;
+
+const EPOCH: Date = Date::constant(1970, 1, 1);
 
 /// Stands for the timestamp of an event that has none.
 pub(super) const MISSING: Timestamp = Timestamp::MIN;
@@ -40,12 +43,9 @@ pub(super) fn parse_date_time(text: &str) -> Option<Timestamp> {
     let number = |text: &str| text.parse::<u16>().ok().map(Timestamp::from);
     let (days, time) = match text.as_bytes() {
         [_, _, _, _, b'-' | b'/', _, _, b'-' | b'/', _, _, b'T' | b't' | b' ', ..] => {
-            let (year, month) = (number(&text[..4])?, number(&text[5..7])?);
-            // In years that start in March, the leap day is the last one.
-            let (year, month) = if month < 3 { (year - 1, month + 9) } else { (year, month - 3) };
-            let leap_days = year / 4 - year / 100 + year / 400;
-            let day = (153 * month + 2) / 5 + number(&text[8..10])?;
-            (365 * year + leap_days + day - 719_469, &text[11..])
+            let year = text[..4].parse().ok()?;
+            let date = Date::new(year, text[5..7].parse().ok()?, text[8..10].parse().ok()?).ok()?;
+            (Timestamp::from(date.duration_since(EPOCH).as_hours() / 24), &text[11..])
         }
         _ => (0, text),
     };
