@@ -37,7 +37,7 @@ const RIGHT: usize = 40;
 const ROW: usize = 44;
 const LINE: usize = 20;
 /// Maximum number of characters beside the bars.
-const LETTERS: usize = 36;
+const LETTERS: usize = 35;
 /// Maximum number of characters in a line of text.
 const COLUMNS: usize = 118;
 
@@ -103,10 +103,11 @@ impl Picture {
         let full = quote::html(&format!("{}: {} -> {}", row.line, row.op, row.answer));
         let _ = writeln!(text, "<path class=\"g\" d=\"M20 {under}H{}\"/>", WIDTH - 20);
         let _ = writeln!(text, "<g><title>{full}</title>");
-        let op = quote::html(&truncated(&row.op));
+        let op = quote::html(&quote::shorten(&row.op, LETTERS));
         let (upper, lower) = (middle - 3, middle + 14);
         let _ = writeln!(text, "<text class=\"m{strong}\" x=\"20\" y=\"{upper}\">{op}</text>");
-        let answer = quote::html(&truncated(&format!("{} · {}", row.line, row.answer)));
+        let answer =
+            quote::html(&quote::shorten(&format!("{} · {}", row.line, row.answer), LETTERS));
         let _ = writeln!(text, "<text class=\"s{strong}\" x=\"20\" y=\"{lower}\">{answer}</text>");
         let (from, to) = (self.x(row.from), row.to.map_or(WIDTH - 20, |step| self.x(step)));
         let (width, top) = (to - from, middle - 11);
@@ -153,13 +154,6 @@ impl Picture {
         let steps = ends.max().unwrap_or(0).max(1);
         LEFT + step * (WIDTH - LEFT - RIGHT) / steps
     }
-}
-
-fn truncated(text: &str) -> String {
-    if text.chars().count() <= LETTERS {
-        return text.to_owned();
-    }
-    text.chars().take(LETTERS - 1).chain(['…']).collect()
 }
 
 /// The answer, if it fits into its bar.
