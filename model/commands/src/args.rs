@@ -184,7 +184,7 @@ pub(crate) fn parse(
     if let Some(Command::Check(check)) = &mut arguments.command {
         check.node_command.load = check.load.clone();
         if check.targets.is_empty() {
-            check.targets.extend(check.on.take());
+            check.targets.extend(check.scenario.on.take());
         }
     }
     if let Some(Command::Matrix(matrix)) = &mut arguments.command {
@@ -219,9 +219,10 @@ fn unused_options(command: &Command) -> (String, &'static str) {
         name.starts_with(crate::scenario::PREFIX) || crate::scenario::is_schedule_file(name)
     };
     match command {
-        Command::Check(check) if check.targets.iter().all(is_scenario) => match check.vary {
+        Command::Check(check) if check.targets.iter().all(is_scenario) => match check.scenario.vary
+        {
             true => {
-                let faults = if check.faults == Some(0..=0) { "" } else { "faults" };
+                let faults = if check.shape.faults == Some(0..=0) { "" } else { "faults" };
                 (format!("{SHAPE} {faults} coverage"), "on the variations of a scenario")
             }
             false => {
@@ -271,6 +272,49 @@ pub(crate) struct Check {
     /// [default: random; 1 if the variable CI is set]
     #[arg(long, value_name = "S", value_parser = seed, verbatim_doc_comment)]
     pub seed: Option<u64>,
+    #[command(flatten)]
+    pub shape: CaseShape,
+    #[command(flatten)]
+    pub further: FurtherChecks,
+    #[command(flatten)]
+    pub scenario: ScenarioOptions,
+    /// After a failure, use the remaining cases and time
+    /// to search for different ones
+    #[arg(long, conflicts_with_all = ["paths", "vary", "sabotage"], verbatim_doc_comment)]
+    pub keep_going: bool,
+    /// Instead of generated cases, let the real nodes
+    /// follow paths that cover every transition of the
+    /// Raft model. BOUNDS limit the model, as in
+    /// terms:2,requests:1
+    #[arg(long, value_name = "BOUNDS", num_args = 0..=1, require_equals = true)]
+    #[arg(default_missing_value = "", value_parser = path_bounds, verbatim_doc_comment)]
+    #[arg(conflicts_with_all = ["cases", "seed", "nodes", "clients", "operations", "faults"])]
+    pub paths: Option<Bounds>,
+    #[command(flatten)]
+    detail: Detail,
+    #[command(flatten)]
+    pub limits: Limits,
+    /// Number of worker threads [default: all cores]
+    #[arg(long, value_name = "J", value_parser = |text: &str| number(text, 1_024, "jobs"))]
+    pub jobs: Option<u32>,
+    #[command(flatten)]
+    pub regressions: RegressionOptions,
+    /// Run only part K of N of the search; `report` joins
+    /// the parts [default: SCHISM_SHARD]
+    #[arg(long, value_name = "K/N", verbatim_doc_comment)]
+    #[arg(value_parser = |text: &str| text.parse::<Shard>().map_err(|error| error.to_string()))]
+    pub shard: Option<Shard>,
+    /// Start from the cases that `report --corpus` has
+    /// merged into DIR [default: SCHISM_CORPUS]
+    #[arg(long, value_name = "DIR", conflicts_with = "paths", verbatim_doc_comment)]
+    pub corpus: Option<PathBuf>,
+    #[command(flatten)]
+    pub outputs: CheckOutputs,
+}
+
+// The sizes and faults of generated cases. (clap would print doc comments on these groups as help.)
+#[derive(clap::Args, Debug)]
+pub(crate) struct CaseShape {
     /// Number of nodes, or a range A..B; a failure is not
     /// shrunk to fewer
     #[arg(long, alias = "node-count", value_name = "N", verbatim_doc_comment)]
@@ -297,6 +341,11 @@ pub(crate) struct Check {
     /// [default: the target's fault model]
     #[arg(long, value_name = "LIST", value_parser = nemesis, verbatim_doc_comment)]
     pub nemesis: Option<Nemesis>,
+}
+
+// What a search checks or reports besides the properties of its target.
+#[derive(clap::Args, Debug)]
+pub(crate) struct FurtherChecks {
     /// Require writes to succeed while nodes are down,
     /// such as "majority within 10s"
     /// [default: the target file's `available`]
@@ -315,6 +364,11 @@ pub(crate) struct Check {
     /// model the runs covered
     #[arg(long, verbatim_doc_comment)]
     pub coverage: bool,
+}
+
+// The options that apply only to scenarios.
+#[derive(clap::Args, Debug)]
+pub(crate) struct ScenarioOptions {
     /// Run variations of each scenario, with other nodes,
     /// other times and additional faults
     #[arg(long, verbatim_doc_comment)]
@@ -333,25 +387,11 @@ pub(crate) struct Check {
     pub openmetrics: Option<PathBuf>,
     #[command(flatten)]
     pub live: Live,
-    /// After a failure, use the remaining cases and time
-    /// to search for different ones
-    #[arg(long, conflicts_with_all = ["paths", "vary", "sabotage"], verbatim_doc_comment)]
-    pub keep_going: bool,
-    /// Instead of generated cases, let the real nodes
-    /// follow paths that cover every transition of the
-    /// Raft model. BOUNDS limit the model, as in
-    /// terms:2,requests:1
-    #[arg(long, value_name = "BOUNDS", num_args = 0..=1, require_equals = true)]
-    #[arg(default_missing_value = "", value_parser = path_bounds, verbatim_doc_comment)]
-    #[arg(conflicts_with_all = ["cases", "seed", "nodes", "clients", "operations", "faults"])]
-    pub paths: Option<Bounds>,
-    #[command(flatten)]
-    detail: Detail,
-    #[command(flatten)]
-    pub limits: Limits,
-    /// Number of worker threads [default: all cores]
-    #[arg(long, value_name = "J", value_parser = |text: &str| number(text, 1_024, "jobs"))]
-    pub jobs: Option<u32>,
+}
+
+// Whether and where failures are saved and replayed.
+#[derive(clap::Args, Debug)]
+pub(crate) struct RegressionOptions {
     /// Directory for failures, which later checks replay
     /// first
     #[arg(long, value_name = "DIR", default_value = DEFAULT_SAVE, verbatim_doc_comment)]
@@ -364,15 +404,11 @@ pub(crate) struct Check {
     /// its neighbours
     #[arg(long, verbatim_doc_comment)]
     pub no_neighbours: bool,
-    /// Run only part K of N of the search; `report` joins
-    /// the parts [default: SCHISM_SHARD]
-    #[arg(long, value_name = "K/N", verbatim_doc_comment)]
-    #[arg(value_parser = |text: &str| text.parse::<Shard>().map_err(|error| error.to_string()))]
-    pub shard: Option<Shard>,
-    /// Start from the cases that `report --corpus` has
-    /// merged into DIR [default: SCHISM_CORPUS]
-    #[arg(long, value_name = "DIR", conflicts_with = "paths", verbatim_doc_comment)]
-    pub corpus: Option<PathBuf>,
+}
+
+// The files that get the results.
+#[derive(clap::Args, Debug)]
+pub(crate) struct CheckOutputs {
     #[command(flatten)]
     pub store: Store,
     #[command(flatten)]

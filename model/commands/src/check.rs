@@ -51,22 +51,26 @@ pub(crate) fn check(
     let mut jobs = find_jobs(cli, args, program)?;
     divide_search(cli, &jobs, &mut options, console)?;
     // The folders of shards are the only way to join them.
-    let store =
-        RunStore::open(cli, "check", &args.store, !args.no_save || options.shard.is_some())?;
+    let store = RunStore::open(
+        cli,
+        "check",
+        &args.outputs.store,
+        !args.regressions.no_save || options.shard.is_some(),
+    )?;
     options.presentation = store.presentation(console);
     let output = Outputs {
-        json: JsonOutput::open(args.json.file(), console)?,
-        html: HtmlOutput::open(args.html.file())?,
-        junit: OutputFile::open(args.junit.file.as_deref())?,
-        series: OpenMetricsOutput::open(args.openmetrics.as_deref())?,
+        json: JsonOutput::open(args.outputs.json.file(), console)?,
+        html: HtmlOutput::open(args.outputs.html.file())?,
+        junit: OutputFile::open(args.outputs.junit.file.as_deref())?,
+        series: OpenMetricsOutput::open(args.scenario.openmetrics.as_deref())?,
         store,
     };
-    if args.live.live {
+    if args.scenario.live.live {
         return run_live(cli, &jobs, options, output, console);
     }
     require_raft_targets(cli, args, &jobs)?;
-    if !args.no_save {
-        prepare_saving(&args.save, &jobs, console);
+    if !args.regressions.no_save {
+        prepare_saving(&args.regressions.save, &jobs, console);
     }
     let trial_times = choose_times(&mut jobs, &options, console)?;
     let mut models = ReachableModels(Vec::new());
@@ -190,7 +194,7 @@ fn divide_search(
     let variable = cli.variable("SCHISM_SHARD").filter(|_| args.shard.is_none());
     options.shard = args.shard.or(variable.map(from_variable).transpose()?);
     let has_scenario = jobs.iter().any(|job| matches!(job, Job::Scenario(_)));
-    if options.shard.is_some() && has_scenario && !args.vary {
+    if options.shard.is_some() && has_scenario && !args.scenario.vary {
         return Err(CliError::new(
             "only a search has shards, and a scenario runs once; --vary searches near it",
         ));
@@ -248,8 +252,8 @@ impl Job<'_> {
         let task = Task {
             saved: saved.as_ref(),
             search: saved.is_none().then_some(options),
-            measures: args.measure || args.openmetrics.is_some(),
-            counts_runs: args.runs.is_some(),
+            measures: args.further.measure || args.scenario.openmetrics.is_some(),
+            counts_runs: args.scenario.runs.is_some(),
             ..Task::new(args.node_command.time, &args.limits.within)
         };
         *entry = entry.in_time(&task, console)?;
@@ -268,18 +272,18 @@ fn find_jobs<'a>(
         if name.starts_with(PREFIX) || scenario::is_schedule_file(name) {
             let runs = cli.find_scenarios(name, args, program)?;
             jobs.extend(runs.into_iter().map(Job::Scenario));
-        } else if args.runs.is_some() {
+        } else if args.scenario.runs.is_some() {
             return Err(CliError::new(
                 "--runs is for scenarios; --cases sets the runs of a search",
             ));
-        } else if args.vary || args.on.is_some() {
-            let option = if args.vary { "--vary" } else { "--on" };
+        } else if args.scenario.vary || args.scenario.on.is_some() {
+            let option = if args.scenario.vary { "--vary" } else { "--on" };
             return Err(CliError::new(format!("{option} is for scenarios, such as {PREFIX}all")));
         } else {
             jobs.push(Job::Target(cli.find_with_command(name, &args.node_command, program)?));
         }
     }
-    if args.openmetrics.is_some() && !matches!(jobs[..], [Job::Scenario(_)]) {
+    if args.scenario.openmetrics.is_some() && !matches!(jobs[..], [Job::Scenario(_)]) {
         return Err(CliError::new(
             "--openmetrics exports one run: name one scenario, or use `replay`",
         ));
@@ -364,15 +368,15 @@ fn run_live(
         return Err(CliError::new("this command cannot run its targets on real sockets"));
     };
     let live = LiveOptions {
-        over: args.live.over.clone(),
-        speed: args.live.speed,
+        over: args.scenario.live.over.clone(),
+        speed: args.scenario.live.speed,
         jobs: args.jobs.unwrap_or_default() as usize,
-        save: (!args.no_save).then(|| PathBuf::from(LIVE_FOLDER)),
+        save: (!args.regressions.no_save).then(|| PathBuf::from(LIVE_FOLDER)),
         limits: args.limits.within.clone(),
         refines: args.limits.refines.is_some(),
         stop,
     };
-    let (results, exit) = scenario::run_live(&**runner, &runs, &live, args.runs, console)?;
+    let (results, exit) = scenario::run_live(&**runner, &runs, &live, args.scenario.runs, console)?;
     let results = results.into_iter().map(|result| CheckResult { time: TimeKind::Real, ..result });
     let results = results.map(|result| output.complete(result, args, console));
     let results: Vec<CheckResult<'_>> = results.collect::<Result<_, _>>()?;
@@ -383,7 +387,7 @@ fn run_live(
 /// Returns an error if `--coverage` or `--paths` is used with a target that no Raft model
 /// describes.
 fn require_raft_targets(cli: &Cli, args: &args::Check, jobs: &[Job<'_>]) -> Result<(), CliError> {
-    let option = match (args.paths.is_some(), args.coverage) {
+    let option = match (args.paths.is_some(), args.further.coverage) {
         (true, _) => "--paths",
         (_, true) => "--coverage",
         _ => return Ok(()),

@@ -125,9 +125,8 @@ fn files_to_check(args: &args::History) -> Result<Vec<HistoryFile>, CliError> {
         args.init.as_deref().map(parse_initial_value).transpose().map_err(CliError::new)?;
     reader.memory = Some(args.memory << 20);
     (reader.uses_line_order, reader.checks_nil_reads) = (args.line_order, args.check_nil_reads);
-    let args::History {
-        budget, isolation, workload, stale_reads, total, negative_balances, ..
-    } = *args;
+    let args::History { budget, isolation, workload, .. } = *args;
+    let args::InvariantOptions { stale_reads, total, negative_balances } = args.invariants;
     let read = ReadOptions { reader, budget: budget.min(FIRST_BUDGET) };
     let invariants = invariants::Options { stale_reads, total, negative_balances };
     let common =

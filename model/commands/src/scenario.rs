@@ -99,7 +99,7 @@ impl Cli {
         }
         let scenarios = self.registered_scenarios(name, program)?;
         let run = |scenario: &'a RegisteredScenario| {
-            let target = args.on.as_deref().unwrap_or(&scenario.target);
+            let target = args.scenario.on.as_deref().unwrap_or(&scenario.target);
             let name = format!("{PREFIX}{target}/{}", scenario.name);
             let entry = self.find_with_command(target, &args.node_command, program)?;
             Ok(ScenarioRun { scenario, entry, name })
@@ -150,7 +150,8 @@ impl Cli {
     ) -> Result<ScenarioRun<'_>, CliError> {
         let file = std::path::Path::new(path);
         let saved = schism_search::saved_failure::read(file)?;
-        let Some(target) = args.on.as_deref().or(saved.target.as_deref().map(target_name)) else {
+        let Some(target) = args.scenario.on.as_deref().or(saved.target.as_deref().map(target_name))
+        else {
             return Err(CliError::new(format!("{path} names no target; choose one with --on")));
         };
         // The command in a file is never started.
@@ -176,12 +177,12 @@ impl<'a> ScenarioRun<'a> {
         console: &mut Console<'_, '_>,
     ) -> Result<(CheckResult<'a>, Exit), CliError> {
         let args = options.args;
-        let result = if args.vary {
+        let result = if args.scenario.vary {
             self.run_variations(console.is_verbose, options, console)
         } else {
             let target = &self.entry.target;
-            console.warn(target.runs_warning(args.runs).as_slice());
-            let runs = ReplayRuns::new(args.runs);
+            console.warn(target.runs_warning(args.scenario.runs).as_slice());
+            let runs = ReplayRuns::new(args.scenario.runs);
             let bar =
                 ProgressBar::of_runs(console.is_terminal() && !target.repeats(), &self.name, &runs);
             let result =
@@ -195,7 +196,7 @@ impl<'a> ScenarioRun<'a> {
             Ok((report, result)) => {
                 // The expectations and measurements of a scenario that passed are its result.
                 let report = match result.checked.verdict {
-                    CheckVerdict::Pass if !args.vary => report.text(),
+                    CheckVerdict::Pass if !args.scenario.vary => report.text(),
                     _ => console.abridge(&report, result.checked.verdict),
                 };
                 console.print(&report)?;

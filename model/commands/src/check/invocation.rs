@@ -56,25 +56,25 @@ impl<'a> Invocation<'a> {
     pub(crate) fn search(&self, entry: &Entry, target: &Target) -> Target {
         let args = self.args;
         let mut check = target.0.clone();
-        if args.coverage {
+        if args.further.coverage {
             check = check.covers(RaftCoverage);
         }
-        if let Some(operations) = &args.operations {
+        if let Some(operations) = &args.shape.operations {
             check = check.operations(operations.clone());
         }
-        if let Some(faults) = &args.faults {
+        if let Some(faults) = &args.shape.faults {
             check = check.faults(faults.clone());
         }
         let capabilities = check.capabilities();
         let shape = &mut check.subject.shape;
-        if let Some(nodes) = &args.nodes {
+        if let Some(nodes) = &args.shape.nodes {
             (shape.nodes_min, shape.nodes) = (Some(*nodes.start()), *nodes.end());
         }
         let runs_programs = !capabilities.controls_events() || capabilities.starts_programs;
-        if args.nodes == Some(1..=1) && runs_programs {
+        if args.shape.nodes == Some(1..=1) && runs_programs {
             shape.claim = LINK_FAULTS.into_iter().fold(shape.claim.clone(), Nemesis::without);
         }
-        shape.clients = match args.clients {
+        shape.clients = match args.shape.clients {
             Some(Clients::Total(clients)) => clients,
             Some(Clients::PerNode(clients)) => clients * shape.nodes,
             None if args.load.is_steady() => shape.nodes,
@@ -93,7 +93,7 @@ impl<'a> Invocation<'a> {
     /// The check that runs variations of a scenario, by default `cases` of them. Of the options that describe
     /// generated cases, only `--faults 0` applies.
     pub(crate) fn variations(&self, name: &str, Target(mut check): Target, cases: u64) -> Target {
-        if let Some(faults) = self.args.faults.clone().filter(|faults| *faults.end() == 0) {
+        if let Some(faults) = self.args.shape.faults.clone().filter(|faults| *faults.end() == 0) {
             check = check.faults(faults);
         }
         let is_unlimited = self.args.cases.is_none() && self.args.seconds.is_none();
@@ -106,7 +106,7 @@ impl<'a> Invocation<'a> {
             .for_schedule(&self.replay, self.presentation, &self.stop, runs)
             .with_shrink_time(self.args.shrink_seconds)
             .with_limits(&self.args.limits);
-        target.0.settings.page = self.args.html.file().map(Path::to_owned);
+        target.0.settings.page = self.args.outputs.html.file().map(Path::to_owned);
         target.0.settings.save = self.save_folder();
         target
     }
@@ -114,22 +114,23 @@ impl<'a> Invocation<'a> {
     /// A sentence for each option that has no effect on the configured check.
     pub(crate) fn warnings(&self, Target(check): &Target) -> Vec<String> {
         let (args, mut warnings) = (self.args, Vec::new());
-        let wants_faults = !args.vary && args.faults.as_ref().is_some_and(|it| *it.end() > 0);
+        let wants_faults =
+            !args.scenario.vary && args.shape.faults.as_ref().is_some_and(|it| *it.end() > 0);
         if wants_faults && check.subject.shape.claim.kinds().next().is_none() {
             let text = "--faults has no effect without a kind of fault; name one with --nemesis";
             warnings.push(text.to_owned());
         }
-        if args.longest_timeout.is_some() && check.subject.records_measures {
+        if args.shape.longest_timeout.is_some() && check.subject.records_measures {
             warnings.push("--longest-timeout has no effect on measurements".to_owned());
         }
-        if args.sabotage && !check.capabilities().controls_events() {
+        if args.further.sabotage && !check.capabilities().controls_events() {
             warnings.push("--sabotage has no effect outside of the simulator".to_owned());
         }
         warnings
     }
 
     fn save_folder(&self) -> Option<PathBuf> {
-        (!self.args.no_save).then(|| self.args.save.clone())
+        (!self.args.regressions.no_save).then(|| self.args.regressions.save.clone())
     }
 
     /// Applies the options that generated cases and variations share.
@@ -142,22 +143,22 @@ impl<'a> Invocation<'a> {
             .with_cases(cases, args.seed)
             .with_shrink_time(args.shrink_seconds)
             .with_limits(&args.limits)
-            .with_claim(args.nemesis.clone())
+            .with_claim(args.shape.nemesis.clone())
             .saving_in(self.save_folder());
-        check.subject.records_measures |= args.measure;
-        if let Some(time) = args.longest_timeout {
+        check.subject.records_measures |= args.further.measure;
+        if let Some(time) = args.shape.longest_timeout {
             check = check.longest_timeout(time);
         }
-        if let Some(claim) = args.available.clone() {
+        if let Some(claim) = args.further.available.clone() {
             check = check.availability(claim);
         }
-        if args.sabotage && check.capabilities().controls_events() {
+        if args.further.sabotage && check.capabilities().controls_events() {
             check.settings.sabotage = Thoroughness::Full;
         }
         let settings = &mut check.settings;
-        settings.page = args.html.file().map(Path::to_owned);
+        settings.page = args.outputs.html.file().map(Path::to_owned);
         settings.time_spent = self.time_spent;
-        settings.tries_neighbours &= !args.no_neighbours;
+        settings.tries_neighbours &= !args.regressions.no_neighbours;
         settings.effort.jobs = args.jobs.unwrap_or_default() as usize;
         settings.effort.time = args.seconds;
         if let Some(shard) = self.shard {

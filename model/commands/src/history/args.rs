@@ -46,16 +46,8 @@ pub(crate) struct History {
     /// [default: detected]
     #[arg(long, value_name = "W", conflicts_with = "spec", verbatim_doc_comment)]
     pub workload: Option<Workload>,
-    /// Require only the last read of a set or counter to
-    /// be complete
-    #[arg(long, verbatim_doc_comment)]
-    pub stale_reads: bool,
-    /// Sum of a bank's balances [default: the first read]
-    #[arg(long, value_name = "N")]
-    pub total: Option<i64>,
-    /// Allow a bank's balances to be negative
-    #[arg(long)]
-    pub negative_balances: bool,
+    #[command(flatten)]
+    pub invariants: InvariantOptions,
     /// Trust the order of the lines, and ignore timestamps
     #[arg(long)]
     pub line_order: bool,
@@ -99,4 +91,19 @@ pub(crate) struct History {
     pub html: Html,
     #[command(flatten)]
     pub json: Json,
+}
+
+// Options for the invariants of a workload. (clap would print a doc comment here as help.)
+#[derive(clap::Args, Debug)]
+pub(crate) struct InvariantOptions {
+    /// Require only the last read of a set or counter to
+    /// be complete
+    #[arg(long, verbatim_doc_comment)]
+    pub stale_reads: bool,
+    /// Sum of a bank's balances [default: the first read]
+    #[arg(long, value_name = "N")]
+    pub total: Option<i64>,
+    /// Allow a bank's balances to be negative
+    #[arg(long)]
+    pub negative_balances: bool,
 }
