@@ -40,7 +40,6 @@ struct Docs {
 
 impl Cli {
     /// Adds the command `docs`. Each file has its path below the manual's directory, and its text.
-    #[doc(hidden)]
     pub fn manual(mut self, files: &'static [(&'static str, &'static str)]) -> Cli {
         self.has_manual = true;
         self.command("docs", "Print or search the manual", move |words, streams| {

@@ -95,7 +95,6 @@ pub use args::values::seconds as parse_seconds;
 pub use console::Streams;
 pub use demo::create_temp_folder;
 pub use scenario::{LiveOptions, LiveResult, LiveScenario, registers_as_json_lines};
-#[doc(hidden)]
 pub use signals::stop_signals;
 
 /// A command line without targets. Add some with [`Cli::target`] or [`Cli::check`].
@@ -194,7 +193,6 @@ impl Cli {
     }
 
     /// Like [`Cli::system`], but the description and the check are created only when a command needs them.
-    #[doc(hidden)]
     pub fn lazy_system(
         mut self,
         name: &'static str,
@@ -361,7 +359,6 @@ impl Cli {
     }
 
     /// Describes the options of the command that was added last, for completions and to guard its outputs.
-    #[doc(hidden)]
     pub fn with_options(mut self, options: fn() -> clap::Command) -> Cli {
         self.subcommands.last_mut().into_iter().for_each(|added| added.options = Some(options));
         self
@@ -504,7 +501,6 @@ impl Cli {
     }
 
     /// The description of all commands and their options.
-    #[doc(hidden)]
     #[must_use]
     pub fn options(&self) -> clap::Command {
         args::command("schism", &self.subcommands)

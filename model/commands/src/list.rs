@@ -59,7 +59,6 @@ const TOPICS: [(&str, &str, &str); 9] = [
 
 impl Cli {
     /// Adds a kind of run to `list faults`, with the faults that it can have.
-    #[doc(hidden)]
     pub fn declare_faults(mut self, name: &str, declared: Capabilities) -> Cli {
         self.declared_faults.push((name.to_owned(), declared));
         self

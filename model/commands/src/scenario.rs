@@ -10,7 +10,7 @@ use crate::history::write::{WriteFormat, register_operations, write_history};
 use crate::json::{json_object, measurements_json};
 use crate::program::Program;
 use crate::schedule_input::with_saved_options;
-use crate::target::Entry;
+use crate::target::{Entry, is_experiment};
 use schism::check::{CheckVerdict, ScenarioResult};
 use schism::error::Error;
 use schism::history::History;
@@ -18,6 +18,7 @@ use schism::internal::KeptExpectations;
 use schism::spec::Spec;
 use schism_core::campaign::{ReplayRuns, StopFlag};
 use schism_core::metric::MetricLimit;
+use schism_core::schedule::Schedule;
 use schism_properties::experiment::RunProfile;
 use schism_report::explain::{Report, ReportTopic, format_number, labelled};
 use serde::Serialize;
@@ -55,8 +56,7 @@ impl RegisteredScenario {
     /// Whether it compares the service with that before the first fault. Such a scenario takes
     /// minutes of virtual time.
     fn is_experiment(&self) -> bool {
-        let steps = self.text.lines().filter(|line| line.trim_start().starts_with('@'));
-        steps.filter(|step| step.contains(" expect the baseline")).count() > 0
+        self.text.parse::<Schedule<String>>().is_ok_and(|schedule| is_experiment(&schedule))
     }
 
     /// The first comment of the schedule, which describes it.

@@ -16,7 +16,6 @@ pub(crate) type Resolver = fn(&Path) -> (Result<String, Error>, serde_json::Valu
 
 impl Cli {
     /// Sets the function with which `show` validates a target file.
-    #[doc(hidden)]
     pub fn target_file_resolver(mut self, resolve: Resolver) -> Cli {
         self.target_file_resolver = Some(resolve);
         self

@@ -322,7 +322,7 @@ fn runs_line(checked: &CheckReport, runs: &ReplayRuns) -> Option<String> {
 }
 
 /// Whether the schedule expects the baseline.
-pub(crate) fn is_experiment(schedule: &Schedule<AnyOp>) -> bool {
+pub(crate) fn is_experiment<Op>(schedule: &Schedule<Op>) -> bool {
     schedule.steps.iter().any(|step| match &step.action {
         Action::Expect(expect) => expect.condition == ExpectedCondition::Baseline,
         _ => false,

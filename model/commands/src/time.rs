@@ -60,7 +60,6 @@ pub(crate) type Fallback = dyn Fn(Option<TimeKind>) -> Option<Check<AnyNode>> + 
 impl FileTarget {
     /// Sets a function that can replace the check before its first run, for example by that of an older version of the
     /// file. It gets the kind of time, if that is fixed.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_fallback(
         self,

@@ -2,7 +2,7 @@
 //! into memory only if that gives no result.
 
 use super::messages::Messaging;
-use super::report::{self, HistoryResult};
+use super::report::{self, HistoryResult, HistoryVerdict, VerdictReason};
 use super::svg::Picture;
 use super::write::write_history;
 use super::{HistoryFile, untimed, workload};
@@ -146,7 +146,8 @@ fn check_while_reading(file: &HistoryFile, bar: Option<&ProgressBar>) -> Option<
         PrecheckResult::Unsupported => check_stream(source()?, &file.read)?,
     };
     Some(
-        HistoryResult { verdict: "linearizable", ..HistoryResult::default() }.with_summary(summary),
+        HistoryResult { verdict: HistoryVerdict::Linearizable, ..HistoryResult::default() }
+            .with_summary(summary),
     )
 }
 
@@ -179,7 +180,7 @@ fn check_loaded(
     }
     match &finding {
         Finding::Linearizable => HistoryResult {
-            verdict: "linearizable",
+            verdict: HistoryVerdict::Linearizable,
             witness: file
                 .witness
                 .then(|| objects::witness(history, budget))
@@ -190,8 +191,8 @@ fn check_loaded(
         },
         Finding::Refuted(refutation) => explain_refutation(file, recorded, history, refutation),
         Finding::Unknown => HistoryResult {
-            verdict: "unknown",
-            why: Some(format!(
+            verdict: HistoryVerdict::Unknown,
+            reason: VerdictReason::new(format!(
                 "no verdict within {} steps of the search for a part and {} MiB of memory: see \
                  --budget and --memory",
                 format_number(budget),
@@ -252,13 +253,13 @@ fn check_consistency(
     let mut result =
         HistoryResult { consistency: Some(model.to_string()), ..HistoryResult::default() };
     match objects::check_consistency(recorded, model, budget) {
-        ConsistencyFinding::Satisfied => result.verdict = "kept",
+        ConsistencyFinding::Satisfied => result.verdict = HistoryVerdict::Kept,
         ConsistencyFinding::Violated(violation) => {
             report::add_violation(recorded, &violation, &mut result);
         }
         ConsistencyFinding::Unknown(reason) => {
-            result.verdict = "unknown";
-            result.why = Some(format!("{reason}."));
+            result.verdict = HistoryVerdict::Unknown;
+            result.reason.why = Some(format!("{reason}."));
         }
     }
     result
@@ -276,10 +277,10 @@ fn explain_streamed(file: &HistoryFile, streamed: &StreamResult) -> HistoryResul
         Some((recorded, None)) => check_loaded(file, &recorded, None),
         None => HistoryResult::default(),
     };
-    if result.verdict != "not linearizable" {
+    if result.verdict != HistoryVerdict::NotLinearizable {
         result = report::streaming_result(streamed);
         if let Some(path) = &file.svg
-            && result.verdict == "not linearizable"
+            && result.verdict == HistoryVerdict::NotLinearizable
         {
             let reason = "the conflicting operations need more than --memory";
             result.error = Some(format!("cannot draw {}: {reason}", path.display()));

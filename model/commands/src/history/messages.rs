@@ -2,7 +2,7 @@
 
 use super::HistoryFile;
 use super::check_file::write_picture;
-use super::report::{HistoryResult, MAX_BARS};
+use super::report::{HistoryResult, HistoryVerdict, MAX_BARS};
 use super::svg::{Picture, Row};
 use schism::error::Error;
 use schism::history::Outcome;
@@ -146,13 +146,13 @@ fn check_kafka(
 /// Returns the anomaly, if there is one.
 fn set_verdict(finding: Finding, result: &mut HistoryResult) -> Option<Box<Anomaly>> {
     match finding {
-        Finding::Holds => result.verdict = "kept",
+        Finding::Holds => result.verdict = HistoryVerdict::Kept,
         Finding::Unknown(why) => {
-            result.verdict = "unknown";
-            result.why = Some(why);
+            result.verdict = HistoryVerdict::Unknown;
+            result.reason.why = Some(why);
         }
         Finding::Violated(anomaly) => {
-            result.verdict = "broken";
+            result.verdict = HistoryVerdict::Broken;
             return Some(anomaly);
         }
     }
@@ -166,9 +166,7 @@ fn add_anomaly(
     row: &dyn Fn(usize) -> Row,
     result: &mut HistoryResult,
 ) -> Picture {
-    result.clause = Some(anomaly.name.to_owned());
-    result.sentences = [&[format!("{}:", anomaly.headline)], &anomaly.sentences[..]].concat();
-    result.why = Some(result.sentences.join(" "));
+    result.reason.describe_anomaly(anomaly);
     let shown = &anomaly.operations[anomaly.operations.len().saturating_sub(MAX_BARS)..];
     let mut rows: Vec<Row> = shown.iter().map(|index| row(*index)).collect();
     let mut lines: Vec<usize> =
@@ -178,7 +176,12 @@ fn add_anomaly(
     for row in &mut rows {
         row.from = rank(row.from);
         row.to = row.to.map(rank);
-        result.offending.push(format!("{}: {} -> {}", row.line, row.op, row.answer));
+        result.reason.offending.push(format!("{}: {} -> {}", row.line, row.op, row.answer));
     }
-    Picture { title: String::new(), sentences: result.sentences.clone(), rows, below: Vec::new() }
+    Picture {
+        title: String::new(),
+        sentences: result.reason.sentences.clone(),
+        rows,
+        below: Vec::new(),
+    }
 }

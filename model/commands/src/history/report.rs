@@ -9,6 +9,7 @@ use schism::spec::object::{Object, Op, Ret, TransactionPart, Value};
 use schism_analyses::objects::witness;
 use schism_analyses::streaming::{StreamResult, call_and_answer_lines};
 use schism_analyses::summary::{Coverage, ReadSummary};
+use schism_history::anomaly::Anomaly;
 use schism_history::consistency::ConsistencyViolation;
 use schism_history::evidence::Evidence;
 use schism_history::formats::history_builder::{RecordedHistory, key_with_initial_value};
@@ -16,7 +17,7 @@ use schism_history::linearizability::{self, Refutation};
 use schism_history::stream::Halt;
 use schism_report::explain::{format_count, format_number, wrapped};
 use schism_report::html_report::{Article, OperationBar, conflict_data};
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 /// Width of sentences.
 const COLUMNS: usize = 78;
@@ -31,9 +32,62 @@ const MAX_OPERATIONS: usize = 40;
 #[derive(Serialize, Default)]
 pub(super) struct HistoryResult {
     pub file: String,
-    pub verdict: &'static str,
+    pub verdict: HistoryVerdict,
     /// The guarantee that was checked, if not linearizability.
     pub consistency: Option<String>,
+    #[serde(flatten)]
+    pub contents: FileContents,
+    pub workload: Option<&'static str>,
+    /// The invariants of the workload, in words.
+    pub checked: Option<&'static str>,
+    /// For transactions, the strongest isolation levels that hold, and those without a verdict.
+    pub strongest_levels: Option<Vec<&'static str>>,
+    pub undecided_levels: Vec<&'static str>,
+    pub cycle: Vec<CycleEdge>,
+    pub seconds: f64,
+    /// Part of `seconds` that was spent on reading, if the file was read completely first.
+    pub seconds_read: Option<f64>,
+    #[serde(flatten)]
+    pub reason: VerdictReason,
+    pub witness: Option<Vec<String>>,
+    pub error: Option<String>,
+    /// The drawing for a page.
+    #[serde(skip)]
+    pub page_data: String,
+}
+
+/// `Kept` and `Broken` are the verdicts on all guarantees other than linearizability.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum HistoryVerdict {
+    Linearizable,
+    NotLinearizable,
+    Kept,
+    Broken,
+    #[default]
+    Unknown,
+}
+
+impl HistoryVerdict {
+    const fn word(self) -> &'static str {
+        match self {
+            HistoryVerdict::Linearizable => "linearizable",
+            HistoryVerdict::NotLinearizable => "not linearizable",
+            HistoryVerdict::Kept => "kept",
+            HistoryVerdict::Broken => "broken",
+            HistoryVerdict::Unknown => "unknown",
+        }
+    }
+}
+
+impl Serialize for HistoryVerdict {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.word())
+    }
+}
+
+/// The operations of a file, and how much they can show.
+#[derive(Serialize, Default)]
+pub(super) struct FileContents {
     pub operations: u64,
     /// Number of reads that were answered with nil in a format where this says nothing.
     pub ignored_reads: u64,
@@ -45,19 +99,34 @@ pub(super) struct HistoryResult {
     pub coverage: Coverage,
     /// Sentences about parts of the file that were skipped, reordered or reinterpreted.
     pub notes: Vec<String>,
-    pub workload: Option<&'static str>,
-    /// The invariants of the workload, in words.
-    pub checked: Option<&'static str>,
-    /// For transactions, the strongest isolation levels that hold, and those without a verdict.
-    pub strongest_levels: Option<Vec<&'static str>>,
-    pub undecided_levels: Vec<&'static str>,
-    pub cycle: Vec<CycleEdge>,
-    pub seconds: f64,
-    /// Part of `seconds` that was spent on reading, if the file was read completely first.
-    pub seconds_read: Option<f64>,
+}
+
+impl FileContents {
+    /// Says that few operations succeeded, if so. Reads of nil succeeded, but may say nothing.
+    fn few_successes(&self) -> Option<String> {
+        let mut evidence = self.evidence;
+        let unchecked = self.ignored_reads.min(evidence.reads - evidence.answered_reads);
+        let few = evidence.shortfall()?;
+        evidence.answered_reads += unchecked;
+        Some(match (unchecked, self.answered_reads) {
+            (0, _) => few,
+            (_, 0) => "no read was checked".to_owned(),
+            (_, checked) => evidence.shortfall().unwrap_or_else(|| {
+                format!("only {checked} of {} reads were checked", evidence.reads)
+            }),
+        })
+    }
+}
+
+/// Why a history breaks its guarantee, or has no verdict.
+#[derive(Serialize, Default)]
+pub(super) struct VerdictReason {
     /// Kind of contradiction.
     pub clause: Option<String>,
     pub why: Option<String>,
+    /// The full name of an anomaly, which is also the first of the sentences.
+    #[serde(skip)]
+    pub headline: Option<String>,
     /// The explanation in `why`, if it has several sentences.
     #[serde(skip)]
     pub sentences: Vec<String>,
@@ -72,11 +141,19 @@ pub(super) struct HistoryResult {
     pub explained: Option<u64>,
     /// A bar for each conflicting operation, in order of time.
     pub timeline: Vec<String>,
-    pub witness: Option<Vec<String>>,
-    pub error: Option<String>,
-    /// The drawing for a page.
-    #[serde(skip)]
-    pub page_data: String,
+}
+
+impl VerdictReason {
+    pub(super) fn new(why: String) -> VerdictReason {
+        VerdictReason { why: Some(why), ..VerdictReason::default() }
+    }
+
+    pub(super) fn describe_anomaly(&mut self, anomaly: &Anomaly) {
+        self.clause = Some(anomaly.name.to_owned());
+        self.headline = Some(anomaly.headline.clone());
+        self.sentences = [&[format!("{}:", anomaly.headline)], &anomaly.sentences[..]].concat();
+        self.why = Some(self.sentences.join(" "));
+    }
 }
 
 /// A dependency between two transactions.
@@ -93,7 +170,7 @@ impl HistoryResult {
     pub(super) fn with_summary(self, summary: ReadSummary) -> HistoryResult {
         let ReadSummary { operations, ignored_reads, evidence, coverage, notes } = summary;
         let Evidence { acknowledged_writes, answered_reads, .. } = evidence;
-        HistoryResult {
+        let contents = FileContents {
             operations,
             ignored_reads,
             acknowledged_writes,
@@ -101,8 +178,8 @@ impl HistoryResult {
             evidence,
             coverage,
             notes,
-            ..self
-        }
+        };
+        HistoryResult { contents, ..self }
     }
 
     /// Makes a pass inconclusive if the answers show too little, and else says what it leaves open.
@@ -111,51 +188,45 @@ impl HistoryResult {
             return;
         }
         // A bank's first balances are unknown, so any of its reads looks like the effect of a write.
-        let has_seen_write = self.coverage.has_seen_write
-            && (self.acknowledged_writes > 0 || self.workload != Some("bank"));
-        let few = self.few_successes();
-        let shortfall =
-            few.clone().filter(|_| !has_seen_write).or_else(|| match self.answered_reads {
-                0 if self.ignored_reads > 0 && self.evidence.reads > 0 && !has_seen_write => {
+        let has_seen_write = self.contents.coverage.has_seen_write
+            && (self.contents.acknowledged_writes > 0 || self.workload != Some("bank"));
+        let few = self.contents.few_successes();
+        let shortfall = few.clone().filter(|_| !has_seen_write).or_else(|| {
+            match self.contents.answered_reads {
+                0 if self.contents.ignored_reads > 0
+                    && self.contents.evidence.reads > 0
+                    && !has_seen_write =>
+                {
                     Some("no read was checked".to_owned())
                 }
-                0 if self.evidence.saw_no_state() => Some("no read was answered".to_owned()),
+                0 if self.contents.evidence.saw_no_state() => {
+                    Some("no read was answered".to_owned())
+                }
                 1 if self.workload == Some("bank") && !knows_total => {
                     Some("a single read has nothing to be compared with: use --total".to_owned())
                 }
-                _ if self.evidence.writes > 0
-                    && self.acknowledged_writes == 0
+                _ if self.contents.evidence.writes > 0
+                    && self.contents.acknowledged_writes == 0
                     && !has_seen_write =>
                 {
                     Some("no write was acknowledged, and no read shows one".to_owned())
                 }
-                _ => self.coverage.shortfall.clone(),
-            });
+                _ => self.contents.coverage.shortfall.clone(),
+            }
+        });
         if let Some(shortfall) = shortfall {
-            self.why = Some(format!("No violation was found, but {shortfall}."));
-            (self.verdict, self.strongest_levels, self.witness) = ("unknown", None, None);
+            self.reason.why = Some(format!("No violation was found, but {shortfall}."));
+            (self.verdict, self.strongest_levels, self.witness) =
+                (HistoryVerdict::Unknown, None, None);
             return;
         }
-        self.notes
+        self.contents
+            .notes
             .extend(few.map(|few| format!("Warning: {few}, so this verdict rests on little.")));
         // The writes of a queue are read back by its drain, which its checker asks for.
-        let unchecked = self.coverage.unchecked.iter().filter(|_| self.workload != Some("queue"));
-        self.notes.extend(unchecked.map(|writes| format!("Not checked: {writes}.")));
-    }
-
-    /// Says that few operations succeeded, if so. Reads of nil succeeded, but may say nothing.
-    fn few_successes(&self) -> Option<String> {
-        let mut evidence = self.evidence;
-        let unchecked = self.ignored_reads.min(evidence.reads - evidence.answered_reads);
-        let few = evidence.shortfall()?;
-        evidence.answered_reads += unchecked;
-        Some(match (unchecked, self.answered_reads) {
-            (0, _) => few,
-            (_, 0) => "no read was checked".to_owned(),
-            (_, checked) => evidence.shortfall().unwrap_or_else(|| {
-                format!("only {checked} of {} reads were checked", evidence.reads)
-            }),
-        })
+        let unchecked =
+            self.contents.coverage.unchecked.iter().filter(|_| self.workload != Some("queue"));
+        self.contents.notes.extend(unchecked.map(|writes| format!("Not checked: {writes}.")));
     }
 
     /// Sentences about what the verdict rests on.
@@ -163,14 +234,16 @@ impl HistoryResult {
         let mut lines = Vec::new();
         if self.holds() == Some(true) {
             lines.push(if self.strongest_levels.is_some() {
-                let committed =
-                    format_count(self.acknowledged_writes + self.answered_reads, "transaction");
+                let committed = format_count(
+                    self.contents.acknowledged_writes + self.contents.answered_reads,
+                    "transaction",
+                );
                 format!(
                     "{committed} committed, {} with writes",
-                    format_number(self.acknowledged_writes)
+                    format_number(self.contents.acknowledged_writes)
                 )
             } else {
-                self.evidence.to_string()
+                self.contents.evidence.to_string()
             });
             lines.extend(self.checked.map(|checked| format!("Checked: {checked}.")));
         }
@@ -182,13 +255,13 @@ impl HistoryResult {
         if !self.undecided_levels.is_empty() {
             lines.push(format!("Undecided: {}.", self.undecided_levels.join(", ")));
         }
-        if self.ignored_reads > 0 {
-            let reads = format_count(self.ignored_reads, "read");
+        if self.contents.ignored_reads > 0 {
+            let reads = format_count(self.contents.ignored_reads, "read");
             lines.push(format!(
                 "Not checked: {reads} of nil. If nil means empty, use --check-nil-reads."
             ));
         }
-        [lines, self.notes.clone()].concat()
+        [lines, self.contents.notes.clone()].concat()
     }
 
     /// The verdict, with the guarantee.
@@ -196,22 +269,22 @@ impl HistoryResult {
         match (&self.consistency, self.holds()) {
             (Some(model), Some(true)) => format!("keeps {model}"),
             (Some(model), Some(false)) => format!("breaks {model}"),
-            _ => self.verdict.to_owned(),
+            _ => self.verdict.word().to_owned(),
         }
     }
 
     /// The result for a file that cannot be read.
     pub(super) fn unread(file: &str, error: String) -> HistoryResult {
         let (file, error) = (file.to_owned(), Some(error));
-        HistoryResult { file, verdict: "unknown", error, ..HistoryResult::default() }
+        HistoryResult { file, verdict: HistoryVerdict::Unknown, error, ..HistoryResult::default() }
     }
 
     /// Whether the guarantee holds, if known.
     pub(super) fn holds(&self) -> Option<bool> {
         match self.verdict {
-            "linearizable" | "kept" => Some(true),
-            "not linearizable" | "broken" => Some(false),
-            _ => None,
+            HistoryVerdict::Linearizable | HistoryVerdict::Kept => Some(true),
+            HistoryVerdict::NotLinearizable | HistoryVerdict::Broken => Some(false),
+            HistoryVerdict::Unknown => None,
         }
     }
 
@@ -222,17 +295,19 @@ impl HistoryResult {
             Some(false) => "failed",
             None => "unknown",
         };
-        let clause = self.clause.as_deref().filter(|_| self.holds() == Some(false));
-        let operations = format_count(self.operations, "operation");
-        // The explanation of an anomaly starts with its full name.
-        let name = self.sentences.first().and_then(|first| first.strip_suffix(':'));
-        let sentences = &self.sentences[usize::from(name.is_some())..];
+        let clause = self.reason.clause.as_deref().filter(|_| self.holds() == Some(false));
+        let operations = format_count(self.contents.operations, "operation");
+        let name = self.reason.headline.as_deref();
+        let sentences = &self.reason.sentences[usize::from(name.is_some())..];
         let headline = match (name.or(clause), &self.consistency) {
             (Some(clause), _) => clause.to_owned(),
-            (None, Some(model)) => format!("{model}: {}, {operations}", self.verdict),
-            (None, None) => format!("{}, {operations}", self.verdict),
+            (None, Some(model)) => format!("{model}: {}, {operations}", self.verdict.word()),
+            (None, None) => format!("{}, {operations}", self.verdict.word()),
         };
-        let why = self.error.iter().chain(self.why.iter().filter(|_| self.sentences.is_empty()));
+        let why = self
+            .error
+            .iter()
+            .chain(self.reason.why.iter().filter(|_| self.reason.sentences.is_empty()));
         Article {
             name: self.file.clone(),
             verdict,
@@ -251,7 +326,7 @@ impl HistoryResult {
             return format!("{unread}{error}");
         }
         let verdict = self.verdict_text();
-        let operations = format_count(self.operations, "operation");
+        let operations = format_count(self.contents.operations, "operation");
         let mut text = format!("{}: {verdict}, {operations}", self.file);
         if let Some(expected) = expected {
             let words = if self.consistency.is_some() {
@@ -262,13 +337,14 @@ impl HistoryResult {
             let expected = words[usize::from(expected)];
             text += &format!("; expected: {expected}");
         }
-        let why = self.why.iter().filter(|_| self.sentences.is_empty());
-        for line in why.chain(&self.sentences).flat_map(|why| wrapped(why, COLUMNS)) {
+        let why = self.reason.why.iter().filter(|_| self.reason.sentences.is_empty());
+        for line in why.chain(&self.reason.sentences).flat_map(|why| wrapped(why, COLUMNS)) {
             text += &format!("\n  {line}");
         }
-        let width = self.offending.iter().map(|line| line.chars().count()).max().unwrap_or(0);
-        for (index, line) in self.offending.iter().enumerate() {
-            let bar = self.timeline.get(index).map(String::as_str).unwrap_or_default();
+        let width =
+            self.reason.offending.iter().map(|line| line.chars().count()).max().unwrap_or(0);
+        for (index, line) in self.reason.offending.iter().enumerate() {
+            let bar = self.reason.timeline.get(index).map(String::as_str).unwrap_or_default();
             text += format!("\n    {line:width$}   {bar}").trim_end();
         }
         for line in self.scope().iter().flat_map(|sentence| wrapped(sentence, COLUMNS)) {
@@ -292,21 +368,22 @@ pub(super) fn add_refutation(
     let indices = &refutation.violation.operations;
     let wrong = indices.last()?;
     let why = explain(recorded, checked, refutation)?;
-    result.verdict = "not linearizable";
-    result.why = Some(why.sentences.join(" "));
-    result.sentences.clone_from(&why.sentences);
-    result.clause = Some(clause(&recorded.history, refutation).to_owned());
-    result.minimal = Some(why.is_minimal);
-    result.refuted_on_line = Some(recorded.answers[*wrong]);
-    result.explained = why.explained;
-    result.right.clone_from(&refutation.right_answers);
+    result.verdict = HistoryVerdict::NotLinearizable;
+    result.reason.why = Some(why.sentences.join(" "));
+    result.reason.sentences.clone_from(&why.sentences);
+    result.reason.clause = Some(clause(&recorded.history, refutation).to_owned());
+    result.reason.minimal = Some(why.is_minimal);
+    result.reason.refuted_on_line = Some(recorded.answers[*wrong]);
+    result.reason.explained = why.explained;
+    result.reason.right.clone_from(&refutation.right_answers);
     let shown = &indices[indices.len().saturating_sub(MAX_OPERATIONS)..];
-    result.offending = shown.iter().map(|index| describe_operation(recorded, *index)).collect();
+    result.reason.offending =
+        shown.iter().map(|index| describe_operation(recorded, *index)).collect();
     if shown.len() < indices.len() {
         let more = format_count((indices.len() - shown.len()) as u64, "operation");
-        result.offending.insert(0, format!("... {more} before these"));
+        result.reason.offending.insert(0, format!("... {more} before these"));
     }
-    result.timeline = bars(recorded, indices);
+    result.reason.timeline = bars(recorded, indices);
     result.page_data = conflict_data(&operation_bars(recorded, indices, true));
     Some(picture(recorded, indices, &why))
 }
@@ -319,23 +396,23 @@ pub(super) fn add_violation(
 ) {
     let why = recorded.names.replace_in(&violation.why);
     let indices = &violation.operations;
-    result.verdict = "broken";
-    result.sentences = vec![format!("{}: {why}", violation.clause)];
+    result.verdict = HistoryVerdict::Broken;
+    result.reason.sentences = vec![format!("{}: {why}", violation.clause)];
     if !violation.minimal {
-        result.sentences.push("Fewer of these operations may be enough.".to_owned());
+        result.reason.sentences.push("Fewer of these operations may be enough.".to_owned());
     }
-    result.why = Some(result.sentences.join(" "));
-    result.clause = Some(violation.clause.to_owned());
-    result.minimal = Some(violation.minimal);
+    result.reason.why = Some(result.reason.sentences.join(" "));
+    result.reason.clause = Some(violation.clause.to_owned());
+    result.reason.minimal = Some(violation.minimal);
     let shown = &indices[indices.len().saturating_sub(MAX_OPERATIONS)..];
-    result.offending = shown
+    result.reason.offending = shown
         .iter()
         .map(|index| {
             let client = recorded.history.operations[*index].request.client;
             format!("{client}, {}", describe_operation(recorded, *index))
         })
         .collect();
-    result.timeline = bars(recorded, indices);
+    result.reason.timeline = bars(recorded, indices);
     result.page_data = conflict_data(&operation_bars(recorded, indices, false));
 }
 
@@ -422,41 +499,41 @@ fn describe_outcome(outcome: &Outcome<Ret>) -> String {
 
 /// The result for a history that was checked while reading it.
 pub(super) fn streaming_result(streamed: &StreamResult) -> HistoryResult {
-    let mut result = HistoryResult { verdict: "unknown", ..HistoryResult::default() };
+    let mut result = HistoryResult { verdict: HistoryVerdict::Unknown, ..HistoryResult::default() };
     match &streamed.halt {
-        None => result.verdict = "linearizable",
+        None => result.verdict = HistoryVerdict::Linearizable,
         Some(Halt::Refuted { mark, op, ret, .. }) => {
             let (call_line, line) = call_and_answer_lines(*mark);
             let op = streamed.names.replace_in(&op.to_string());
-            result.verdict = "not linearizable";
-            result.clause = Some(format!("no order explains {op}"));
-            result.why = Some(format!("the answer on line {line} contradicts earlier ones"));
-            result.refuted_on_line = Some(line);
-            result.offending = vec![format!("line {call_line}: {op} -> {ret}")];
+            result.verdict = HistoryVerdict::NotLinearizable;
+            result.reason.clause = Some(format!("no order explains {op}"));
+            result.reason.why = Some(format!("the answer on line {line} contradicts earlier ones"));
+            result.reason.refuted_on_line = Some(line);
+            result.reason.offending = vec![format!("line {call_line}: {op} -> {ret}")];
         }
         Some(Halt::BudgetSpent(mark)) => {
-            result.why = Some(format!(
+            result.reason.why = Some(format!(
                 "the check of line {} takes too many steps while reading the file: use a larger \
                  --memory",
                 call_and_answer_lines(*mark).0
             ));
         }
         Some(Halt::TooManyPending(mark)) => {
-            result.why = Some(format!(
+            result.reason.why = Some(format!(
                 "more than 128 operations are pending at line {}, too many to check the file while \
                  reading it: use a larger --memory",
                 call_and_answer_lines(*mark).0
             ));
         }
         Some(Halt::MemorySpent(mark)) => {
-            result.why = Some(format!(
+            result.reason.why = Some(format!(
                 "the object has too many parts or states at line {} to check the file with this \
                  --memory: use a larger one",
                 call_and_answer_lines(*mark).0
             ));
         }
         Some(Halt::InvalidInput(mark)) => {
-            result.why = Some(format!(
+            result.reason.why = Some(format!(
                 "line {} uses the whole object, and other lines use parts of it, which cannot be \
                  checked while reading the file: use a larger --memory",
                 call_and_answer_lines(*mark).0

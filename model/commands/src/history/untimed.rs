@@ -3,7 +3,7 @@
 
 use super::HistoryFile;
 use super::check_file::FIRST_BUDGET;
-use super::report::HistoryResult;
+use super::report::{HistoryResult, HistoryVerdict, VerdictReason};
 use schism::error::Error;
 use schism_history::consistency::ConsistencyModel;
 use schism_history::spec::workload::Workload;
@@ -29,10 +29,10 @@ pub(super) fn check(
     let result = check(&changed)?;
     Ok(match result.holds() {
         Some(false) => result,
-        _ if needs_real_time || result.verdict == "linearizable" => HistoryResult {
-            verdict: "unknown",
+        _ if needs_real_time || result.verdict == HistoryVerdict::Linearizable => HistoryResult {
+            verdict: HistoryVerdict::Unknown,
             consistency: None,
-            why: Some(format!(
+            reason: VerdictReason::new(format!(
                 "No violation was found, but {REASON}. --consistency checks the order of each \
                  client's operations."
             )),

@@ -2,7 +2,9 @@
 
 use super::HistoryFile;
 use super::check_file::{DEFAULT_BUDGET, FIRST_BUDGET, check_object, write_picture};
-use super::report::{CycleEdge, HistoryResult, MAX_BARS, bars, moments};
+use super::report::{
+    CycleEdge, HistoryResult, HistoryVerdict, MAX_BARS, VerdictReason, bars, moments,
+};
 use super::svg::{Picture, Row};
 use crate::console::ProgressBar;
 use schism::error::Error;
@@ -80,9 +82,9 @@ pub(super) fn check(
         (Ok(mut direct), Ok(searched))
             if searched.holds().is_none() && workload != Workload::Queue =>
         {
-            direct
-                .notes
-                .extend(searched.why.map(|why| format!("Linearizability is undecided: {why}.")));
+            let note =
+                searched.reason.why.map(|why| format!("Linearizability is undecided: {why}."));
+            direct.contents.notes.extend(note);
             Ok(direct)
         }
         (_, searched) => searched,
@@ -104,15 +106,17 @@ fn decide_by_search(
     let strict = Level::StrictSerializable;
     match searched.holds() {
         Some(true) => HistoryResult {
-            verdict: "kept",
-            why: None,
+            verdict: HistoryVerdict::Kept,
+            reason: VerdictReason::default(),
             strongest_levels: Some(vec![strict.name()]),
             undecided_levels: Vec::new(),
             ..direct
         },
-        Some(false) if isolation.implies(strict.into()) => {
-            HistoryResult { verdict: "broken", consistency: direct.consistency, ..searched }
-        }
+        Some(false) if isolation.implies(strict.into()) => HistoryResult {
+            verdict: HistoryVerdict::Broken,
+            consistency: direct.consistency,
+            ..searched
+        },
         _ => direct,
     }
 }
@@ -139,7 +143,7 @@ fn check_isolation(
     result.consistency = chosen.map(|level| level.to_string());
     result.strongest_levels = Some(survey.strongest.into_iter().map(Isolation::name).collect());
     result.undecided_levels = survey.undecided.into_iter().map(Isolation::name).collect();
-    result.notes = survey.notes;
+    result.contents.notes = survey.notes;
     (finding, survey.steps)
 }
 
@@ -184,24 +188,30 @@ fn check_directly(
     };
     let is_weaker = result.consistency.is_some();
     match finding {
-        Finding::Holds => result.verdict = if is_weaker { "kept" } else { "linearizable" },
+        Finding::Holds => {
+            result.verdict =
+                if is_weaker { HistoryVerdict::Kept } else { HistoryVerdict::Linearizable }
+        }
         // Only a read tells a set from a counter.
         Finding::Unknown(_)
             if workload == Workload::Set && read.recorded.evidence.answered_reads == 0 =>
         {
-            (result.verdict, result.why) =
-                ("unknown", Some("the set or counter was never read".to_owned()));
+            (result.verdict, result.reason.why) =
+                (HistoryVerdict::Unknown, Some("the set or counter was never read".to_owned()));
         }
-        Finding::Unknown(why) => (result.verdict, result.why) = ("unknown", Some(why)),
+        Finding::Unknown(why) => {
+            (result.verdict, result.reason.why) = (HistoryVerdict::Unknown, Some(why))
+        }
         Finding::Violated(anomaly) => {
-            result.verdict = if is_weaker { "broken" } else { "not linearizable" };
+            result.verdict =
+                if is_weaker { HistoryVerdict::Broken } else { HistoryVerdict::NotLinearizable };
             let picture = add_anomaly(&read, &anomaly, &steps, &mut result);
             write_picture(file, picture, &mut result);
         }
     }
-    let notes = std::mem::take(&mut result.notes);
+    let notes = std::mem::take(&mut result.contents.notes);
     let mut result = result.with_summary(ReadSummary::of_recorded(&read.recorded));
-    result.notes.extend(notes);
+    result.contents.notes.extend(notes);
     Ok(result)
 }
 
@@ -214,9 +224,7 @@ fn add_anomaly(
     result: &mut HistoryResult,
 ) -> Picture {
     let recorded = &read.recorded;
-    result.clause = Some(anomaly.name.to_owned());
-    result.sentences = [&[format!("{}:", anomaly.headline)], &anomaly.sentences[..]].concat();
-    result.why = Some(result.sentences.join(" "));
+    result.reason.describe_anomaly(anomaly);
     let shown = &anomaly.operations[anomaly.operations.len().saturating_sub(MAX_BARS)..];
     let moments = moments(recorded, shown);
     let rank = |order: u64| moments.partition_point(|moment| *moment < order);
@@ -234,9 +242,9 @@ fn add_anomaly(
         }
     });
     let rows: Vec<Row> = rows.collect();
-    result.offending =
+    result.reason.offending =
         rows.iter().map(|row| format!("{}: {} -> {}", row.line, row.op, row.answer)).collect();
-    result.timeline = bars(recorded, shown);
+    result.reason.timeline = bars(recorded, shown);
     let mut drawn = Vec::new();
     for edge in &anomaly.cycle {
         let key = edge.key.map(|key| read.key(key));
@@ -258,7 +266,7 @@ fn add_anomaly(
     result.page_data = json!({ "cycle": drawn }).to_string();
     let below =
         vec!["Each bar reaches from a call to its answer. A dashed bar has no answer.".to_owned()];
-    Picture { title: String::new(), sentences: result.sentences.clone(), rows, below }
+    Picture { title: String::new(), sentences: result.reason.sentences.clone(), rows, below }
 }
 
 /// The steps of a transaction that matter, with `...` for the others.
