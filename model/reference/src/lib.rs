@@ -16,6 +16,7 @@ pub mod inline_list;
 pub mod log_checker;
 pub mod membership;
 mod needs;
+pub mod state_packing;
 pub mod symmetry;
 
 pub use advice::fact_advice;

@@ -158,7 +158,7 @@ impl RenameNodes for State {
             *message = Message { from, to, ..*old };
         }
         state.network.sort_unstable();
-        state.checker_state = self.checker_state.renamed(names);
+        state.checker_state = schism_reference::state_packing::renamed(&self.checker_state, names);
         state
     }
 }

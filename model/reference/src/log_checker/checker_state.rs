@@ -13,10 +13,8 @@ use super::configuration::ConfigUsage;
 use super::node_log::{EntryId, NodeLog};
 use super::persistent::VecLists;
 use super::{FastLogChecker, Leader, NodeRecord, entry_content};
-use crate::bit_packing::{BitPack, BitReader, BitWriter};
 use crate::fact::{Config, Entry, Fact, FactRecord};
 use crate::inline_list::InlineList;
-use crate::symmetry::{NodePermutation, renamed_number, renamed_set};
 use schism_history::id::{ClientId, NodeId, RequestId};
 use schism_history::time::Time;
 use std::fmt;
@@ -30,42 +28,48 @@ const ENTRIES_CAPACITY: usize = 10;
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CheckerState {
     /// For each term from 1, the number of its leader; 0 for none.
-    leaders: InlineList<u8, TERMS_CAPACITY>,
+    pub leaders: InlineList<u8, TERMS_CAPACITY>,
     /// Every entry that was ever durable, by index and term.
-    entries: InlineList<PastEntry, ENTRIES_CAPACITY>,
+    pub entries: InlineList<PastEntry, ENTRIES_CAPACITY>,
     /// The committed entries, by index.
-    committed: InlineList<PastCommit, ENTRIES_CAPACITY>,
+    pub committed: InlineList<PastCommit, ENTRIES_CAPACITY>,
     /// The requests that were acknowledged: bit 0 is the first.
-    acked: u8,
+    pub acked: u8,
 }
 
 /// An entry that was durable on some node at some time.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-struct PastEntry {
-    index: u8,
-    term: u8,
+pub struct PastEntry {
+    /// Its index in the log.
+    pub index: u8,
+    /// The term in which it was created.
+    pub term: u8,
     /// The encoded content; see [`entry_content`].
-    content: u16,
+    pub content: u16,
     /// The term of the entry before it.
-    below: u8,
+    pub below: u8,
     /// The nodes that ever had it: bit 0 is n1.
-    holders: u8,
+    pub holders: u8,
 }
 
 /// An entry that was committed and applied.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-struct PastCommit {
-    term: u8,
-    content: u16,
+pub struct PastCommit {
+    /// The term in which it was created.
+    pub term: u8,
+    /// See [`PastEntry::content`].
+    pub content: u16,
     /// The lowest term of the nodes that reported the commit.
-    lowest_term: u8,
+    pub lowest_term: u8,
 }
 
 /// The reported facts that a node's own state still shows.
 pub struct VisibleState<Log> {
+    /// Its current term.
     pub term: u8,
     /// The number of the node that it voted for, from 1; 0 for none.
     pub vote: u8,
+    /// Whether it is the leader of that term.
     pub leads: bool,
     /// The index and term of the last entry in its snapshot.
     pub base: (u8, u8),
@@ -102,24 +106,6 @@ impl CheckerState {
     pub fn leader(&self, term: u8) -> u8 {
         let index = usize::from(term).wrapping_sub(1);
         self.leaders.get(index).copied().unwrap_or(0)
-    }
-
-    /// Returns a copy with the nodes renamed.
-    #[inline]
-    #[must_use]
-    pub fn renamed(&self, names: &NodePermutation) -> CheckerState {
-        let mut state = *self;
-        for leader in state.leaders.iter_mut() {
-            *leader = renamed_number(*leader, names);
-        }
-        for past_entry in state.entries.iter_mut() {
-            past_entry.holders = renamed_set(past_entry.holders, names);
-            past_entry.content = entry_content::renamed(past_entry.content, names);
-        }
-        for commit in state.committed.iter_mut() {
-            commit.content = entry_content::renamed(commit.content, names);
-        }
-        state
     }
 }
 
@@ -295,57 +281,5 @@ impl fmt::Debug for CheckerState {
             list.entry(&format_args!("c0#{number} acknowledged"));
         }
         list.finish()
-    }
-}
-
-impl BitPack for CheckerState {
-    fn write(&self, writer: &mut BitWriter<'_>) {
-        writer.list(&self.leaders, |writer, leader| writer.write_bits(*leader, 3));
-        writer.list(&self.entries, |writer, past_entry| {
-            writer.write_bits(past_entry.index, 4);
-            writer.write_bits(past_entry.term, 3);
-            write_content(writer, past_entry.content);
-            writer.write_bits(past_entry.below, 3);
-            writer.write_bits(past_entry.holders, 5);
-        });
-        writer.list(&self.committed, |writer, commit| {
-            writer.write_bits(commit.term, 3);
-            write_content(writer, commit.content);
-            writer.write_bits(commit.lowest_term, 3);
-        });
-        writer.write_bits(self.acked, 8);
-    }
-
-    fn read(reader: &mut BitReader<'_>) -> CheckerState {
-        let leaders = reader.list(|reader| reader.read_u8(3));
-        let entries = reader.list(|reader| PastEntry {
-            index: reader.read_u8(4),
-            term: reader.read_u8(3),
-            content: read_content(reader),
-            below: reader.read_u8(3),
-            holders: reader.read_u8(5),
-        });
-        let committed = reader.list(|reader| PastCommit {
-            term: reader.read_u8(3),
-            content: read_content(reader),
-            lowest_term: reader.read_u8(3),
-        });
-        CheckerState { leaders, entries, committed, acked: reader.read_u8(8) }
-    }
-}
-
-fn write_content(writer: &mut BitWriter<'_>, content: u16) {
-    if entry_content::voters(content).is_some() {
-        writer.write_bits(15_u8, 4);
-        writer.write_bits(content, 16);
-    } else {
-        writer.write_bits(content, 4);
-    }
-}
-
-fn read_content(reader: &mut BitReader<'_>) -> u16 {
-    match reader.read_u16(4) {
-        15 => reader.read_u16(16),
-        small => small,
     }
 }

@@ -3,8 +3,6 @@
 //! 0 is an empty entry and a small number is a client's request, counted from 1. If the highest bit
 //! is set, the entry is a configuration.
 
-use crate::symmetry::{NodePermutation, renamed_set};
-
 /// Marks a configuration: the lowest five bits are the voters, the next five the outgoing voters.
 const VOTERS: u16 = 1 << 15;
 const SET: u16 = (1 << 5) - 1;
@@ -26,12 +24,6 @@ pub const fn voters(content: u16) -> Option<(u8, u8)> {
 #[inline]
 pub const fn request(content: u16) -> Option<u8> {
     if content == 0 || content & VOTERS != 0 { None } else { Some(content as u8) }
-}
-
-pub fn renamed(content: u16, names: &NodePermutation) -> u16 {
-    voters(content).map_or(content, |(now, outgoing)| {
-        of_voters(renamed_set(now, names), renamed_set(outgoing, names))
-    })
 }
 
 /// A short text for people.
