@@ -5,6 +5,7 @@
 //! they do only what it allows ([`Raft`], [`CustomModel`]), how many of its transitions their runs
 //! take ([`RaftCoverage`]), and how far they can follow its paths ([`follow_paths()`]).
 
+pub mod bit_packing;
 mod follow_paths;
 pub mod isr;
 mod path_drawing;
@@ -12,7 +13,9 @@ pub mod protocol_model;
 pub mod raft;
 pub mod refinement;
 pub mod search;
+pub mod state_packing;
 pub mod swim;
+pub mod symmetry;
 
 pub use follow_paths::{follow_paths, reports_raft};
 pub use isr::refines::InSync;

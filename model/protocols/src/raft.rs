@@ -19,11 +19,11 @@
 use stateright::{Model, Path, Property};
 
 use self::steps::StepExecution;
+use crate::bit_packing::BitPack;
 use crate::path_drawing::{PathView, draw_path};
 use crate::protocol_model::{Bound, ProtocolModel, StateCodec, StepFacts, bound};
 use crate::search::{Fairness, LivenessProperty};
 use schism_reference::Refusal;
-use schism_reference::bit_packing::BitPack;
 use schism_reference::fact::Fact;
 use schism_reference::log_checker::checker_state::VisibleState;
 

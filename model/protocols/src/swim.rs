@@ -18,16 +18,16 @@ use std::fmt;
 
 use stateright::{Model, Path, Property};
 
+use crate::bit_packing::{BitPack, BitReader, BitWriter};
 use crate::path_drawing::{DrawnAction, PathView, draw_path};
 use crate::protocol_model::{
     Bound, ProtocolModel, StateCodec, add_message, bound, distinct_messages, remove_message,
 };
 use crate::raft::{MESSAGES_MAX, NODES_MAX};
 use crate::search::{Fairness, LivenessProperty};
-use schism_reference::bit_packing::{BitPack, BitReader, BitWriter};
+use crate::symmetry::{NodePermutation, RenameNodes};
 use schism_reference::inline_list::InlineList;
 use schism_reference::membership::Clause;
-use schism_reference::symmetry::{NodePermutation, RenameNodes};
 
 /// The model, with its bounds and an optional bug.
 #[derive(Clone, Debug)]

@@ -9,15 +9,12 @@
 #![allow(missing_docs, reason = "most public items are only for the other crates of Schism")]
 
 mod advice;
-pub mod bit_packing;
 mod clause;
 pub mod fact;
 pub mod inline_list;
 pub mod log_checker;
 pub mod membership;
 mod needs;
-pub mod state_packing;
-pub mod symmetry;
 
 pub use advice::fact_advice;
 pub use clause::SkippedClauses;

@@ -11,7 +11,7 @@ use schism_protocols::search::{
     check_liveness_while,
 };
 use schism_protocols::swim::Swim;
-use schism_reference::symmetry::RenameNodes;
+use schism_protocols::symmetry::RenameNodes;
 use std::time::{Duration, Instant};
 
 /// All models that `explore` knows.

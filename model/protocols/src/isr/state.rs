@@ -3,12 +3,12 @@
 
 use std::fmt;
 
+use crate::bit_packing::{BitPack, BitReader, BitWriter};
 use crate::raft;
+use crate::symmetry::{NodePermutation, RenameNodes, renamed_number, renamed_set};
 use schism_reference::Clause;
-use schism_reference::bit_packing::{BitPack, BitReader, BitWriter};
 use schism_reference::inline_list::InlineList;
 use schism_reference::log_checker::checker_state::CheckerState;
-use schism_reference::symmetry::{NodePermutation, RenameNodes, renamed_number, renamed_set};
 
 /// A state of the replicas, the controller and the network. `LOG` is the maximum length of a log.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -158,7 +158,7 @@ impl RenameNodes for State {
             *message = Message { from, to, ..*old };
         }
         state.network.sort_unstable();
-        state.checker_state = schism_reference::state_packing::renamed(&self.checker_state, names);
+        state.checker_state = crate::state_packing::renamed(&self.checker_state, names);
         state
     }
 }

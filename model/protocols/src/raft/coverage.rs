@@ -12,11 +12,11 @@ use stateright::Model;
 
 use crate::raft::conformance::{Conformance, NODES_MAX};
 use crate::raft::{Action, Body, Bounds, Message, Raft, Role, State};
+use crate::symmetry::RenameNodes;
 use schism::internal::CoverageModel;
 use schism_history::id::NodeId;
 use schism_history::seed::StableHasher;
 use schism_reference::fact::{Fact, FactRecord, ProtocolMessage};
-use schism_reference::symmetry::RenameNodes;
 use schism_report::explain::{format_number, join_lines};
 
 mod covering_paths;

@@ -15,12 +15,12 @@
 use std::fmt;
 
 use super::guards;
+use crate::symmetry::{NodePermutation, RenameNodes, renamed_number, renamed_set};
 use schism_reference::Clause;
 use schism_reference::fact;
 use schism_reference::fact::NodeSet;
 use schism_reference::inline_list::InlineList;
 use schism_reference::log_checker::checker_state::CheckerState;
-use schism_reference::symmetry::{NodePermutation, RenameNodes, renamed_number, renamed_set};
 
 /// Maximum number of nodes.
 pub const NODES_MAX: usize = 5;
@@ -352,7 +352,7 @@ impl RenameNodes for State {
             *message = Message { from, to, body, ..*old };
         }
         state.network.sort_unstable();
-        state.checker_state = schism_reference::state_packing::renamed(&self.checker_state, names);
+        state.checker_state = crate::state_packing::renamed(&self.checker_state, names);
         state
     }
 }

@@ -5,7 +5,7 @@ use super::{
     Body, Content, Entry, EventCounts, Message, NODES_MAX, Role, Server, SnapshotMeta, State,
     Voters,
 };
-use schism_reference::bit_packing::{BitPack, BitReader, BitWriter};
+use crate::bit_packing::{BitPack, BitReader, BitWriter};
 use schism_reference::inline_list::InlineList;
 
 /// Bits for a node's index, and for its number from 1 with 0 for none.

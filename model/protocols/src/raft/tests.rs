@@ -4,10 +4,10 @@
 use stateright::Model;
 
 use super::{Action, Bounds, Bug, Raft, Rules, State};
+use crate::bit_packing::BitPack;
 use schism_history::id::NodeId;
 use schism_history::seed::Seed;
 use schism_history::time::Time;
-use schism_reference::bit_packing::BitPack;
 use schism_reference::fact::{Fact, FactRecord};
 use schism_reference::log_checker::departures::{Departure, find_departures};
 use schism_reference::{Clause, FastLogChecker};

@@ -12,9 +12,9 @@ use crate::isr::Isr;
 use crate::protocol_model::{Bound, ProtocolModel};
 use crate::raft::Raft;
 use crate::swim::Swim;
+use crate::symmetry::RenameNodes;
 use schism_core::campaign::StopFlag;
 use schism_history::seed::Seed;
-use schism_reference::symmetry::RenameNodes;
 
 mod liveness;
 mod protocol_models;

@@ -10,7 +10,7 @@ use stateright::Model;
 
 use super::{Coverage, Edge, digest, model_edge};
 use crate::raft::{Action, Raft, Role, State};
-use schism_reference::symmetry::RenameNodes;
+use crate::symmetry::RenameNodes;
 
 /// A step of a path.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -7,13 +7,13 @@ use std::net::{Ipv4Addr, TcpStream};
 use schism::explorer::Explorer;
 
 use super::{checked_counts, orbits, shortest_violation};
+use crate::bit_packing::BitPack;
 use crate::isr::{self, Isr};
 use crate::raft::{Bounds, Bug, Raft, Rules, State};
 use crate::search::{ExplorationEnd, ExploreBuilder, Packing, explore};
 use crate::swim::{self, Swim};
+use crate::symmetry::RenameNodes;
 use schism_reference::Clause;
-use schism_reference::bit_packing::BitPack;
-use schism_reference::symmetry::RenameNodes;
 
 const RAFT_SMALL: Bounds = Bounds { terms: 2, restarts: 0, ..Bounds::PLAIN };
 

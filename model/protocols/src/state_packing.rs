@@ -1,9 +1,9 @@
 //! Packs and renames the [`CheckerState`] that each state of a protocol model contains.
 
 use crate::bit_packing::{BitPack, BitReader, BitWriter};
-use crate::log_checker::checker_state::{CheckerState, PastCommit, PastEntry};
-use crate::log_checker::entry_content;
 use crate::symmetry::{NodePermutation, renamed_number, renamed_set};
+use schism_reference::log_checker::checker_state::{CheckerState, PastCommit, PastEntry};
+use schism_reference::log_checker::entry_content;
 
 /// Returns a copy with the nodes renamed.
 #[inline]

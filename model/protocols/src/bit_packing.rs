@@ -7,8 +7,8 @@
 #[cfg(test)]
 mod tests;
 
-use super::clause::Clause;
-use super::inline_list::InlineList;
+use schism_reference::Clause;
+use schism_reference::InlineList;
 
 /// A value with a compact binary form.
 pub trait BitPack: Sized {
