@@ -8,7 +8,7 @@
 mod tests;
 
 use schism_reference::Clause;
-use schism_reference::InlineList;
+use schism_reference::internal::InlineList;
 
 /// A value with a compact binary form.
 pub trait BitPack: Sized {

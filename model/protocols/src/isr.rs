@@ -20,9 +20,10 @@ use crate::path_drawing::{PathView, draw_path};
 use crate::protocol_model::{Bound, ProtocolModel, StateCodec, StepFacts, bound};
 use crate::raft::{MESSAGES_MAX, NODES_MAX, REQUESTS_MAX};
 use crate::search::{Fairness, LivenessProperty};
+use schism_reference::Refusal;
 use schism_reference::fact::Fact;
-use schism_reference::log_checker::checker_state::VisibleState;
-use schism_reference::{CheckerState, Refusal};
+use schism_reference::internal::CheckerState;
+use schism_reference::internal::VisibleState;
 
 pub mod refines;
 mod state;

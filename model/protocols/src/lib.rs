@@ -13,7 +13,7 @@ pub mod protocol_model;
 pub mod raft;
 pub mod refinement;
 pub mod search;
-pub mod state_packing;
+mod state_packing;
 pub mod swim;
 pub mod symmetry;
 

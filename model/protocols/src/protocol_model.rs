@@ -10,9 +10,10 @@ use crate::symmetry::RenameNodes;
 use schism_history::id::NodeId;
 use schism_history::time::Time;
 use schism_reference::fact::{Fact, FactRecord};
-use schism_reference::inline_list::InlineList;
-use schism_reference::log_checker::checker_state::VisibleState;
-use schism_reference::{CheckerState, Clause, FastLogChecker, Refusal};
+use schism_reference::internal::CheckerState;
+use schism_reference::internal::InlineList;
+use schism_reference::internal::VisibleState;
+use schism_reference::{Clause, FastLogChecker, Refusal};
 
 /// A model of a protocol, with bounds on its states and optional known bugs.
 pub trait ProtocolModel:

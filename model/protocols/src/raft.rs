@@ -25,7 +25,7 @@ use crate::protocol_model::{Bound, ProtocolModel, StateCodec, StepFacts, bound};
 use crate::search::{Fairness, LivenessProperty};
 use schism_reference::Refusal;
 use schism_reference::fact::Fact;
-use schism_reference::log_checker::checker_state::VisibleState;
+use schism_reference::internal::VisibleState;
 
 pub mod conformance;
 pub mod coverage;

@@ -2,12 +2,12 @@
 
 use crate::bit_packing::{BitPack, BitReader, BitWriter};
 use crate::symmetry::{NodePermutation, renamed_number, renamed_set};
-use schism_reference::log_checker::checker_state::{CheckerState, PastCommit, PastEntry};
-use schism_reference::log_checker::entry_content;
+use schism_reference::internal::entry_content;
+use schism_reference::internal::{CheckerState, PastCommit, PastEntry};
 
 /// Returns a copy with the nodes renamed.
 #[inline]
-pub fn renamed(state: &CheckerState, names: &NodePermutation) -> CheckerState {
+pub(crate) fn renamed(state: &CheckerState, names: &NodePermutation) -> CheckerState {
     let mut state = *state;
     for leader in state.leaders.iter_mut() {
         *leader = renamed_number(*leader, names);

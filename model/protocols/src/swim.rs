@@ -26,7 +26,7 @@ use crate::protocol_model::{
 use crate::raft::{MESSAGES_MAX, NODES_MAX};
 use crate::search::{Fairness, LivenessProperty};
 use crate::symmetry::{NodePermutation, RenameNodes};
-use schism_reference::inline_list::InlineList;
+use schism_reference::internal::InlineList;
 use schism_reference::membership::Clause;
 
 /// The model, with its bounds and an optional bug.

@@ -57,8 +57,7 @@ pub enum Clause {
 }
 
 impl Clause {
-    /// All clauses, in a fixed order: the position of a clause is part of the packed form of a
-    /// state (see [`bit_packing`](super::bit_packing)).
+    /// All clauses, in a fixed order: protocol models pack a clause as its position here.
     pub const ALL: [Clause; 20] = [
         Clause::OneLeader,
         Clause::TermNeverGoesBack,
@@ -265,12 +264,15 @@ pub(crate) type CheckResult = Result<(), Box<Refusal>>;
 pub struct SkippedClauses(u32);
 
 impl SkippedClauses {
+    /// Leaves only this clause on.
     pub const fn all_but(clause: Clause) -> SkippedClauses {
         SkippedClauses(!(1 << clause as u32))
     }
 
+    /// Every clause is off.
     pub const ALL: SkippedClauses = SkippedClauses(u32::MAX);
 
+    /// Switches off a clause, and those that depend on it.
     pub const fn insert(&mut self, clause: Clause) {
         self.0 |= 1 << clause as u32;
         // A protocol that agrees on each index separately orders its terms in no way.
@@ -279,6 +281,7 @@ impl SkippedClauses {
         }
     }
 
+    /// Whether this clause is off.
     pub const fn contains(self, clause: Clause) -> bool {
         self.0 >> clause as u32 & 1 == 1
     }

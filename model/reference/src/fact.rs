@@ -1,4 +1,8 @@
 //! Facts that a node reports about itself, so that the reference model can check them.
+//!
+//! Report a fact about durable state after the sync that made it durable, and before the message that lets another
+//! node rely on it. If one event makes several facts true, report them in the order of [`Fact`]'s variants. Each
+//! incarnation of a node begins with [`Fact::Booted`]. Members of a gossip group report [`Fact::Member`] instead.
 
 use schism_history::id::{NodeId, RequestId};
 use schism_history::time::Time;
@@ -12,8 +16,8 @@ pub use program::come_from_programs;
 pub use program::{Accuracy, FactLine};
 pub use program::{Field, ReportedFact, are_exact};
 
-/// One thing that a node did or became. Report it with
-/// [`Io::record_fact`](crate::node::Io::record_fact).
+/// One thing that a node did or became. In Schism's simulator, a node reports it with
+/// `Io::record_fact`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]
 pub enum Fact {
@@ -186,8 +190,8 @@ pub enum Fact {
 }
 
 impl Fact {
-    /// Whether this is a detail; see the [module documentation](crate::fact). A detail is no event,
-    /// so reporting it does not change a run.
+    /// Whether this is a detail. In Schism's simulator a detail is no event, so reporting it does not
+    /// change a run.
     #[inline]
     #[must_use]
     pub const fn is_detail(&self) -> bool {
@@ -202,7 +206,6 @@ impl Fact {
     }
 
     /// Whether only a protocol model needs this detail, so that most runs do not record it.
-    #[doc(hidden)]
     #[inline]
     #[must_use]
     pub const fn is_model_step(&self) -> bool {
@@ -222,7 +225,7 @@ impl Fact {
 pub struct FactRecord {
     /// Virtual time of the report.
     pub time: Time,
-    /// Position in the total order of the run's events; see `Trace`.
+    /// Position in the total order of the run's events.
     pub order: u64,
     /// The node that reported it.
     pub node: NodeId,
@@ -264,7 +267,6 @@ impl Config {
     /// Whether these nodes are a quorum: a majority of the voters and, in a joint configuration,
     /// also a majority of the old voters.
     #[must_use]
-    #[doc(hidden)]
     pub const fn is_quorum(&self, nodes: NodeSet) -> bool {
         nodes.has_majority_of(self.voters)
             && (self.outgoing.is_empty() || nodes.has_majority_of(self.outgoing))
@@ -299,7 +301,6 @@ impl NodeSet {
 
     /// Whether the set contains more than half of these voters.
     #[must_use]
-    #[doc(hidden)]
     pub const fn has_majority_of(self, voters: NodeSet) -> bool {
         2 * (self.0 & voters.0).count_ones() > voters.len()
     }

@@ -1,5 +1,6 @@
 //! A short list stored inline, without heap memory. States of protocol models consist of such lists
-//! and are copied many millions of times.
+//! and are copied many millions of times. Its length takes one byte and needs no alignment, so the states
+//! are smaller than with `tinyvec` or `arrayvec`.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};

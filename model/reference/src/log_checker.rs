@@ -8,7 +8,7 @@
 //! A run reports hundreds of facts, and many thousands of runs are judged. So accepting a fact only
 //! changes a few flat lists and formats nothing.
 
-pub mod checker_state;
+pub(crate) mod checker_state;
 mod commit;
 mod configuration;
 pub mod departures;
@@ -18,7 +18,7 @@ mod matched;
 mod node_log;
 mod persistent;
 mod programs;
-pub mod timeline;
+pub(crate) mod timeline;
 
 #[cfg(test)]
 mod tests;
@@ -48,23 +48,28 @@ pub type PersistentLogChecker = LogChecker<persistent::PersistentLists>;
 #[cfg(not(feature = "explorer"))]
 pub type PersistentLogChecker = LogChecker<VecLists>;
 
-/// The reference model, generic over its lists.
+/// The reference model of a replicated log that works by terms and majorities. Use it as [`FastLogChecker`].
+///
+/// It takes the facts of a run one at a time, and refuses the first one that breaks a [`Clause`]. `K` chooses the
+/// type of its lists.
 #[derive(Clone, Debug)]
 pub struct LogChecker<K: ListKind> {
+    /// What each node has reported.
     pub nodes: K::List<NodeRecord<K>>,
     /// The leader of each term, in the order of the reports.
     leaders: K::List<Leader>,
+    /// Every entry that a node has reported.
     pub entries: EntryTable<K>,
     /// The committed entries, by index.
     pub committed: K::List<CommittedEntry>,
     /// The first report of each applied entry, by index.
-    pub applied: K::List<Option<AppliedEntry>>,
+    pub(crate) applied: K::List<Option<AppliedEntry>>,
     /// The highest index that a node's state machine contained when the node started.
-    pub highest_restored_index: u64,
-    pub requests: Requests<K>,
-    pub configs: Configurations<K>,
+    pub(crate) highest_restored_index: u64,
+    pub(crate) requests: Requests<K>,
+    pub(crate) configs: Configurations<K>,
     /// All reported snapshots.
-    pub snapshots: K::List<SnapshotRecord>,
+    pub(crate) snapshots: K::List<SnapshotRecord>,
     /// One for each node; empty unless programs report facts.
     programs: K::List<ProgramRecord>,
     /// The nodes that vote until a configuration is reported, unless all do.

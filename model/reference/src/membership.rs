@@ -387,6 +387,7 @@ pub struct Refusal {
 }
 
 impl Refusal {
+    /// Refuses `record`, which contradicts the generation or incarnation `before`.
     #[cold]
     pub const fn of(clause: Clause, record: &FactRecord, before: u64) -> Refusal {
         Refusal { clause, record: *record, earlier: before }

@@ -155,6 +155,7 @@ impl Needs {
         Needs(bits.fold(0, |set, bit| set | 1 << bit))
     }
 
+    /// Whether these facts are enough to check a clause.
     pub fn checks(self, clause: Clause) -> bool {
         let is_routed = clause == Clause::NoAcknowledgedWriteIsLost && self.0 & GROUPS != 0;
         let further = if is_routed { APPENDED | REQUEST } else { 0 };

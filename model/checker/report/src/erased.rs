@@ -4,8 +4,8 @@
 use crate::explain::failure_context::FailureContext;
 use crate::explain::{self, NextCommands, Report};
 use crate::html_report::{self, Article};
-use schism_reference::Timeline;
 use schism_reference::fact::FactRecord;
+use schism_reference::internal::Timeline;
 use schism_search::any_node::AnyNode;
 use schism_search::counterexample::DecisiveMoment;
 

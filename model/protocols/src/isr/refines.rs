@@ -13,9 +13,9 @@ use super::{Action, Body, Bounds, Bug, Controller, Entry, Isr, Message, State, S
 use crate::raft::NODES_MAX;
 use schism_history::id::{NodeId, RequestId};
 use schism_properties::judge::refines::{Divergence, Model, RefinementResult, describe_accepted};
-use schism_reference::CheckerState;
 use schism_reference::fact::{Fact, FactRecord, NodeSet};
-use schism_reference::inline_list::InlineList;
+use schism_reference::internal::CheckerState;
+use schism_reference::internal::InlineList;
 
 /// The model of in-sync replication, for comparisons with real nodes.
 #[derive(Clone, Copy, Default, Debug)]

@@ -7,8 +7,8 @@ use crate::bit_packing::{BitPack, BitReader, BitWriter};
 use crate::raft;
 use crate::symmetry::{NodePermutation, RenameNodes, renamed_number, renamed_set};
 use schism_reference::Clause;
-use schism_reference::inline_list::InlineList;
-use schism_reference::log_checker::checker_state::CheckerState;
+use schism_reference::internal::CheckerState;
+use schism_reference::internal::InlineList;
 
 /// A state of the replicas, the controller and the network. `LOG` is the maximum length of a log.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -8,7 +8,7 @@ use crate::path_drawing::DrawnAction;
 use crate::protocol_model::{add_message, distinct_messages, remove_message};
 use schism_reference::fact;
 use schism_reference::fact::Fact;
-use schism_reference::log_checker::checker_state::request;
+use schism_reference::internal::request;
 
 /// A step of the model. Replicas are numbered from 0.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -3,7 +3,7 @@
 //!
 //! All numbers are 64 bits wide, since real runs have no bounds.
 
-use schism_reference::log_checker::departures::{is_up_to_date, may_count_replicas};
+use schism_reference::internal::departures::{is_up_to_date, may_count_replicas};
 use std::fmt;
 
 use super::Role;

@@ -19,8 +19,8 @@ use crate::symmetry::{NodePermutation, RenameNodes, renamed_number, renamed_set}
 use schism_reference::Clause;
 use schism_reference::fact;
 use schism_reference::fact::NodeSet;
-use schism_reference::inline_list::InlineList;
-use schism_reference::log_checker::checker_state::CheckerState;
+use schism_reference::internal::CheckerState;
+use schism_reference::internal::InlineList;
 
 /// Maximum number of nodes.
 pub const NODES_MAX: usize = 5;

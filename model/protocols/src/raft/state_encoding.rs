@@ -6,7 +6,7 @@ use super::{
     Voters,
 };
 use crate::bit_packing::{BitPack, BitReader, BitWriter};
-use schism_reference::inline_list::InlineList;
+use schism_reference::internal::InlineList;
 
 /// Bits for a node's index, and for its number from 1 with 0 for none.
 const NODE: u32 = 3;

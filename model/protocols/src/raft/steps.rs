@@ -17,8 +17,8 @@ use crate::protocol_model::{add_message, distinct_messages, remove_message};
 use schism_history::id::NodeId;
 use schism_reference::fact;
 use schism_reference::fact::{Fact, NodeSet};
-use schism_reference::log_checker::checker_state::request as client;
-use schism_reference::log_checker::entry_content as content;
+use schism_reference::internal::entry_content as content;
+use schism_reference::internal::request as client;
 
 /// A step of the model. Nodes are numbered from 0.
 ///

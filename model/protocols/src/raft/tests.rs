@@ -9,7 +9,7 @@ use schism_history::id::NodeId;
 use schism_history::seed::Seed;
 use schism_history::time::Time;
 use schism_reference::fact::{Fact, FactRecord};
-use schism_reference::log_checker::departures::{Departure, find_departures};
+use schism_reference::internal::departures::{Departure, find_departures};
 use schism_reference::{Clause, FastLogChecker};
 
 /// Takes the steps of a story, in which each line is the text of an action. Returns the last state

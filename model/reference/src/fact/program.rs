@@ -36,7 +36,7 @@ pub struct FactLine {
 }
 
 impl FactLine {
-    #[doc(hidden)]
+    /// The line that a node reported at this moment.
     #[must_use]
     pub fn new(at: Moment, node: NodeId, incarnation: u32, line: &ReportedFact) -> FactLine {
         FactLine { time: at.time, order: at.order, node, incarnation, text: line.text.clone() }

@@ -38,7 +38,12 @@ pub struct AppliedEntry {
 }
 
 impl<K: ListKind> LogChecker<K> {
-    pub fn check_commit(&mut self, node: usize, record: &FactRecord, index: u64) -> CheckResult {
+    pub(crate) fn check_commit(
+        &mut self,
+        node: usize,
+        record: &FactRecord,
+        index: u64,
+    ) -> CheckResult {
         let before = self.nodes[node].commit;
         if let Some(before) = before.filter(|before| index < *before) {
             self.skipped.refuse(
@@ -190,7 +195,7 @@ impl<K: ListKind> LogChecker<K> {
         })
     }
 
-    pub fn check_apply(
+    pub(crate) fn check_apply(
         &mut self,
         node: usize,
         record: &FactRecord,
@@ -381,7 +386,7 @@ pub fn has_room_for(id: RequestId) -> bool {
 
 /// The first execution of a request.
 #[derive(Clone, Copy, Debug)]
-pub struct Execution {
+pub(crate) struct Execution {
     pub index: u64,
     pub node: NodeId,
     pub time: Time,
@@ -398,7 +403,7 @@ struct Request {
 
 /// All requests of a run.
 #[derive(Clone, Debug)]
-pub struct Requests<K: ListKind> {
+pub(crate) struct Requests<K: ListKind> {
     /// Indexed by client, with the probe client first, then by the client's request number.
     clients: K::List<K::List<Request>>,
     /// The facts that report an acknowledged write, in the order of the run.
@@ -416,13 +421,13 @@ impl<K: ListKind> Default for Requests<K> {
 impl<K: ListKind> Requests<K> {
     /// The first execution of a request, if one was reported.
     #[inline]
-    pub fn execution(&self, id: RequestId) -> Option<Execution> {
+    pub(crate) fn execution(&self, id: RequestId) -> Option<Execution> {
         self.clients.get(client_row(id.client))?.get(id.number as usize)?.execution
     }
 
     /// Records that a request was executed. Only the first execution is kept.
     #[inline]
-    pub fn record_execution(&mut self, id: RequestId, execution: Execution) {
+    pub(crate) fn record_execution(&mut self, id: RequestId, execution: Execution) {
         if let Some(request) = self.request(id) {
             request.execution.get_or_insert(execution);
         }
@@ -430,7 +435,7 @@ impl<K: ListKind> Requests<K> {
 
     /// Records that a client's write was acknowledged.
     #[inline]
-    pub fn record_ack(&mut self, id: RequestId, record: &FactRecord) {
+    pub(crate) fn record_ack(&mut self, id: RequestId, record: &FactRecord) {
         if let Some(request) = self.request(id)
             && !std::mem::replace(&mut request.acked, true)
         {
@@ -439,12 +444,12 @@ impl<K: ListKind> Requests<K> {
     }
 
     /// The facts that report an acknowledged write, in the order of the run.
-    pub fn acked(&self) -> impl Iterator<Item = &FactRecord> {
+    pub(crate) fn acked(&self) -> impl Iterator<Item = &FactRecord> {
         self.acked.iter()
     }
 
     /// Hashes everything that can influence how later facts are judged.
-    pub fn hash_into(&self, hasher: &mut StableHasher) {
+    pub(crate) fn hash_into(&self, hasher: &mut StableHasher) {
         self.any_named.hash(hasher);
         for (client, requests) in self.clients.iter().enumerate() {
             for (number, request) in requests.iter().enumerate() {

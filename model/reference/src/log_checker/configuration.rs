@@ -18,7 +18,7 @@ use std::hash::Hash;
 
 /// A configuration, with the node that reported it first.
 #[derive(Clone, Copy, Debug)]
-pub struct ConfigRecord {
+pub(crate) struct ConfigRecord {
     index: u64,
     config: Config,
     /// The entry that introduced it, if known.
@@ -42,7 +42,7 @@ struct CandidateVotes {
 /// All reported configurations and votes. Empty if nodes don't report configurations; all nodes
 /// vote then.
 #[derive(Clone, Debug)]
-pub struct Configurations<K: ListKind> {
+pub(crate) struct Configurations<K: ListKind> {
     /// Ordered by index.
     records: K::List<ConfigRecord>,
     /// Ordered by the first vote of each candidate.
@@ -123,7 +123,7 @@ impl<K: ListKind> Default for Configurations<K> {
 
 impl<K: ListKind> Configurations<K> {
     /// Hashes everything that can influence how later facts are judged.
-    pub fn hash_into(&self, hasher: &mut StableHasher) {
+    pub(crate) fn hash_into(&self, hasher: &mut StableHasher) {
         for record in self.records.iter() {
             (record.index, record.config).hash(hasher);
         }
@@ -134,7 +134,7 @@ impl<K: ListKind> Configurations<K> {
     }
 
     #[inline]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.records.is_empty()
     }
 
@@ -177,7 +177,7 @@ impl<K: ListKind> Configurations<K> {
 }
 
 impl<K: ListKind> LogChecker<K> {
-    pub fn check_configuration(
+    pub(crate) fn check_configuration(
         &mut self,
         node: usize,
         record: &FactRecord,

@@ -28,6 +28,7 @@ pub const fn may_count_replicas(term: u64, term_of_entry: u64) -> bool {
 
 /// A step that Raft forbids.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[expect(missing_docs, reason = "each variant describes its fields")]
 pub enum Departure {
     /// A vote in `term` for a candidate whose log is older than the voter's `own`.
     StaleVote { term: u64, candidate: NodeId, of_candidate: LogEnd, own: LogEnd },
@@ -40,12 +41,16 @@ pub enum Departure {
 /// A [`Departure`] without its details.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum DepartureKind {
+    /// See [`Departure::StaleVote`].
     StaleVote,
+    /// See [`Departure::OldTermCommit`].
     OldTermCommit,
+    /// See [`Departure::OverlappingChange`].
     OverlappingChange,
 }
 
 impl Departure {
+    /// The departure without its details.
     #[must_use]
     pub const fn kind(self) -> DepartureKind {
         match self {

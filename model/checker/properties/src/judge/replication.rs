@@ -13,7 +13,7 @@ use schism_history::verdict::{Failure, Verdict, Violation};
 use schism_recording::fact_reader::shorten;
 use schism_recording::observation::Observation;
 use schism_reference::fact::{Config, Entry, Fact, FactRecord, NodeSet, come_from_programs};
-use schism_reference::log_checker::{INDEX_MAX, has_room_for};
+use schism_reference::internal::{INDEX_MAX, has_room_for};
 use schism_reference::{Clause, Contradiction, Refusal, SkippedClauses};
 pub use warnings::add_protocol_warnings;
 

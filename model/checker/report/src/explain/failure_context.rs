@@ -17,7 +17,8 @@ use schism_properties::judge::replication::{Log, first_refusal};
 use schism_recording::observation::observe;
 use schism_recording::trace::{End, EventKind, EventRecord, TEST_PROPERTY, Trace};
 use schism_reference::fact::{Entry, Fact};
-use schism_reference::{Clause, Contradiction, Refusal, SkippedClauses, fact_advice};
+use schism_reference::internal::fact_advice;
+use schism_reference::{Clause, Contradiction, Refusal, SkippedClauses};
 use schism_search::counterexample::Counterexample;
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -16,8 +16,8 @@ use schism_history::spec::Spec;
 use schism_recording::behaviour::Topic;
 use schism_recording::output_times::format_signed;
 use schism_recording::trace::{EventKind, EventRecord, Trace};
-use schism_reference::PersistentLogChecker;
 use schism_reference::fact::Fact;
+use schism_reference::internal::PersistentLogChecker;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 

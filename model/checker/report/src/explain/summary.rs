@@ -16,7 +16,8 @@ use schism_properties::measurements::{DurationHistogram, GroupMeasurements, Meas
 use schism_recording::behaviour::{Account, Entry, Topic};
 use schism_recording::fact_reader::UNUSED_EXACT;
 use schism_recording::trace::LossCause;
-use schism_reference::{Clause, Needs};
+use schism_reference::Clause;
+use schism_reference::internal::Needs;
 use schism_search::counterexample::{NEVER_REACHED, PathStats, Tally};
 use std::time::Duration;
 

@@ -3,7 +3,8 @@
 
 use super::small_raft::{Bug, TestCluster};
 use crate::fact::Fact;
-use crate::{Clause, FastLogChecker, PersistentLogChecker, Refusal, Timeline};
+use crate::internal::{PersistentLogChecker, Timeline};
+use crate::{Clause, FastLogChecker, Refusal};
 use schism_history::id::NodeId;
 use schism_test_scale::{by_scale, cases};
 use std::collections::BTreeMap;

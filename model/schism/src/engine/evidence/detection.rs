@@ -9,8 +9,9 @@ use schism_properties::judge::EventuallyConsistent;
 use schism_recording::behaviour::{Account, Topic};
 use schism_recording::observation::observe;
 use schism_recording::trace::{JUDGE_PROPERTY, Trace};
+use schism_reference::Clause;
 use schism_reference::fact::ReportedFact;
-use schism_reference::{Clause, Needs};
+use schism_reference::internal::Needs;
 use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
 use schism_simulator::catch_panic_text;
 

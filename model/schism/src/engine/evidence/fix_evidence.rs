@@ -23,7 +23,8 @@ use schism_recording::trace::{
     ASSERTION_PROPERTY, Detector, JUDGE_PROPERTY, Recording, TEST_PROPERTY, Trace,
 };
 use schism_reference::fact::Fact;
-use schism_reference::{Clause, Needs, SkippedClauses};
+use schism_reference::internal::Needs;
+use schism_reference::{Clause, SkippedClauses};
 use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
 use schism_search::saved_failure::conditions::SystemDigests;
 use schism_search::saved_failure::{SavedFailure, fields};

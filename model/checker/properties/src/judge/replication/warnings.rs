@@ -8,9 +8,7 @@ use schism_recording::idle_periods::IDLE_MIN;
 use schism_recording::observation::observe;
 use schism_recording::trace::{Remarks, Trace};
 use schism_reference::fact::{Fact, FactRecord};
-use schism_reference::log_checker::departures::{
-    Departure, DepartureKind, LogEnd, find_departures,
-};
+use schism_reference::internal::departures::{Departure, DepartureKind, LogEnd, find_departures};
 use std::collections::BTreeSet;
 
 /// Adds the warnings that follow from the facts of a run with `nodes` nodes, which ends `now`.

@@ -13,7 +13,7 @@ use schism_history::seed::StableHasher;
 use schism_history::spec::Spec;
 use schism_recording::trace::{End, StepRecord, Trace};
 use schism_reference::fact::Fact;
-use schism_reference::{PersistentLogChecker, Timeline};
+use schism_reference::internal::{PersistentLogChecker, Timeline};
 use schism_report::erased::reference_timeline;
 use schism_simulator::{NOTE_NOT_TRIGGERED, Op, Recording, RunState, catch_panic_text};
 use std::collections::BTreeMap;
