@@ -299,8 +299,8 @@ fn add_differences(
     let was = saved.digest.filter(|_| is_comparable).map(|digest| digest.to_string());
     let compared = match was {
         Some(was) if was == output.run.digest => ", as when it was saved".to_owned(),
-        Some(was) if saved.has_earlier_ending() => {
-            format!(", when it was saved {was} (that release ended runs differently)")
+        Some(was) if saved.migration().predates_corrections => {
+            format!(", when it was saved {was} (the simulator has been corrected since)")
         }
         Some(was) => format!(", when it was saved {was}"),
         None => String::new(),

@@ -81,15 +81,6 @@ impl Clause {
         Clause::MatchedIsStored,
     ];
 
-    /// The first format of schedules that was saved with this clause. It would change the name of older failures.
-    #[must_use]
-    pub const fn first_format(self) -> u32 {
-        match self {
-            Clause::TermsNeverFall | Clause::MatchedIsStored => 9,
-            _ => 1,
-        }
-    }
-
     /// The short name that reports print, as in `reference: one leader in a term`.
     #[must_use]
     pub const fn name(self) -> &'static str {

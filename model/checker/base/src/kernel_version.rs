@@ -5,10 +5,6 @@
 //! Add a behaviour only together with a stored failure that needs the old one. New calls and corrected errors
 //! apply to all versions.
 
-/// For each version from 1, the format of the schedules that were saved on it. Older formats mean version 1.
-/// No release has written format 10.
-const FORMATS: &[u32] = &[4, 5, 6, 7, 8, 9, 11];
-
 /// How a behaviour relates to the one that it has replaced.
 enum Change {
     /// A real machine can show the old behaviour too, so a failure that needs it is a bug of the target.
@@ -158,6 +154,9 @@ behaviours! {
     6 => Correction HostOverlay,
     /// The facts `change-proposed`, `follower-matched` and `log-truncated` belong to the reference model.
     6 => Correction LogFacts,
+    /// The quiesce phase waits for the followers before its first write, and asks for progress beyond the final writes
+    /// and reads.
+    6 => Timing ProgressRules,
     /// A judge and the final test commands get a wait for replicas that lag.
     7 => Correction LagWaits,
     /// On a `Disk`, only the sync of a log makes its truncation durable, and not the sync of any name.
@@ -167,7 +166,7 @@ behaviours! {
 }
 
 /// A version of the simulated kernel. The default is the latest.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct KernelVersion {
     number: u8,
     /// Whether it also has the corrections of later versions.
@@ -176,7 +175,7 @@ pub struct KernelVersion {
 
 impl KernelVersion {
     /// The version of new runs.
-    pub const LATEST: KernelVersion = KernelVersion::released(FORMATS.len() as u8);
+    pub const LATEST: KernelVersion = KernelVersion::released(7);
     const CORRECTED_BIT: u8 = 0x80;
 
     const fn released(number: u8) -> KernelVersion {
@@ -213,22 +212,17 @@ impl KernelVersion {
         KernelVersion::all().find(|version| version.number == number)
     }
 
-    /// The version on which schedules of this format were saved. `None` for the format of a later release.
-    #[must_use]
-    pub fn of_format(format: u32) -> Option<KernelVersion> {
-        KernelVersion::all().find(|version| format <= version.format())
-    }
-
     /// The number in the word `version` of a header.
     #[must_use]
     pub const fn number(self) -> u8 {
         self.number
     }
 
-    /// The number in the comment `# format` of a schedule that was saved on this version.
+    /// Whether a `Disk` has the rules of the one version that added truncations and renames. There, a truncation makes
+    /// the bytes of its log durable, and the sync of a new file covers no earlier rename.
     #[must_use]
-    pub const fn format(self) -> u32 {
-        FORMATS[self.number as usize - 1]
+    pub const fn has_first_disk_rules(self) -> bool {
+        self.number == 5
     }
 
     /// Whether this version has a behaviour.

@@ -1,6 +1,7 @@
 //! The options of one run. They change what it costs, what is kept of it, and how long it waits at its end.
 
 use crate::warning::WarningLevel;
+use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
 
 /// Tells the nodes and the harness of a run what it is for.
 #[derive(Clone, Copy, Default, Debug)]
@@ -8,17 +9,11 @@ pub struct RunOptions {
     /// Whether programs may skip the events that they have had in an earlier run on this thread. Otherwise they share
     /// only their set-up, so that the run shows whether its schedule repeats.
     pub shares_events: bool,
-    /// Whether the run replays a failure of a release that watched no replica beyond the settle time.
-    pub lacks_overtime: bool,
+    /// The version that has saved the failure which this run replays, or that its schedule names.
+    pub saved_on: KernelVersion,
     /// How the check treats a follower that needs a new write to catch up. If it allows that, the first write of the
     /// quiesce phase does not wait for the followers.
     pub stuck_followers: WarningLevel,
-    /// Whether the run replays a failure of a release that asked for no progress beyond the final writes and reads.
-    pub lacks_progress_rules: bool,
-    /// Whether the run replays a failure of a release that never repeated a final read with an acceptable answer.
-    pub trusts_recurring_answers: bool,
-    /// Whether the run replays a failure of a release in which a `Disk` saved truncations together with names.
-    pub saves_truncations_with_names: bool,
     /// Whether the run goes on in a livelock, because it replays a failure of another kind.
     pub waits_out_livelocks: bool,
     /// Whether this is a replay, or the run that a report describes.
@@ -36,9 +31,15 @@ pub struct RunOptions {
 }
 
 impl RunOptions {
+    /// Whether the quiesce phase has the rules of [`KernelBehaviour::ProgressRules`].
+    #[must_use]
+    pub const fn has_progress_rules(self) -> bool {
+        self.saved_on.has(KernelBehaviour::ProgressRules)
+    }
+
     /// Whether the first write of the quiesce phase waits for the followers.
     #[must_use]
     pub fn awaits_followers(self) -> bool {
-        !self.lacks_progress_rules && self.stuck_followers != WarningLevel::Allow
+        self.has_progress_rules() && self.stuck_followers != WarningLevel::Allow
     }
 }

@@ -11,7 +11,6 @@ use crate::behaviour::{Entry as Counts, Topic};
 use crate::trace::Remarks;
 use fields::Fields;
 pub use fields::shorten;
-use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
 use schism_core::fault::NamedNode;
 pub use schism_core::group::intern;
 use schism_core::group::{GroupReport, name_of};
@@ -31,9 +30,6 @@ const GROUPS_MAX: usize = 1_000;
 const GROUP_LENGTH_MAX: usize = 255;
 /// The name of the entry in an account which says that the fact `exact` had no effect.
 pub const UNUSED_EXACT: &str = "exact in real time";
-
-/// The names that were free for the user's own facts before [`KernelBehaviour::LogFacts`].
-const LATER_NAMES: [&str; 3] = ["change-proposed", "follower-matched", "log-truncated"];
 
 /// `None` stands for the facts without a replication group.
 type GroupName = Option<&'static str>;
@@ -61,7 +57,6 @@ pub struct FactReader {
     /// Whether any fact without a group has named a leader.
     pub has_leaders: bool,
     accuracy_max: Accuracy,
-    version: KernelVersion,
 }
 
 /// One node, over all of its lives.
@@ -178,14 +173,7 @@ impl FactReader {
             highest_term: 0,
             has_leaders: false,
             accuracy_max,
-            version: KernelVersion::LATEST,
         }
-    }
-
-    /// Reads the facts of a schedule with this version. The names that later versions reserve are the user's own.
-    #[must_use]
-    pub fn on_version(self, version: KernelVersion) -> FactReader {
-        FactReader { version, ..self }
     }
 
     /// Notes that a node starts. See [`HostState::has_logged_facts`](schism_core::fault::HostState::has_logged_facts).
@@ -285,9 +273,6 @@ impl FactReader {
         line: &ReportedFact,
         record: &mut Record<'_, S>,
     ) -> Result<Reading, String> {
-        if !self.version.has(KernelBehaviour::LogFacts) && LATER_NAMES.contains(&&*line.name) {
-            return Ok(Reading { facts: vec![self.custom_fact(line)?], ..Reading::default() });
-        }
         self.note_unused_parts(line, record.remarks);
         self.group = self.group_of(id, line)?;
         let (is_judged, old_role) =

@@ -68,9 +68,9 @@ pub struct DistinctFailure {
     pub case_files: Vec<PathBuf>,
     /// That of its shrunk or saved schedule. Without one, it stands for all failures with its name.
     pub identity: Option<Identity>,
-    /// Whether its mark [predates identities](crate::saved_failure::SavedFailure::marks_by_name).
+    /// Whether its mark [predates identities](crate::saved_failure::migrate::Migration::marks_by_name).
     pub is_marked_by_name: bool,
-    /// The faults of its mark, if that [covers other roles and actions](crate::saved_failure::SavedFailure::marks_any_target).
+    /// The faults of its mark, if that [covers other roles and actions](crate::saved_failure::migrate::Migration::marks_any_target).
     pub marked_faults: Option<FaultKinds>,
     /// Whether it covers a case whose faults hit other targets than those.
     pub has_other_targets: bool,

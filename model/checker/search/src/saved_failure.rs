@@ -7,6 +7,7 @@
 
 use crate::counterexample::{Confidence, FailureRate};
 use schism_base::result_file;
+use schism_base::text::without_mark;
 use schism_history::error::Error;
 use schism_history::verdict::Failure;
 use schism_recording::trace::Digest;
@@ -17,6 +18,7 @@ use std::path::{Path, PathBuf};
 
 pub mod conditions;
 mod marks;
+pub mod migrate;
 pub mod orphans;
 pub mod owner;
 mod test_sources;
@@ -24,6 +26,7 @@ mod test_sources;
 pub use super::neighbours::NeighbourResult;
 pub use conditions::TimeKind;
 pub use marks::message_comment;
+pub use migrate::current_clause;
 pub use orphans::orphans_near;
 pub use owner::{is_target_file, relocated_target};
 
@@ -50,36 +53,6 @@ const EXTENSION: &str = "schedule";
 /// The word of the comment that marks a failure as known. Other comments quote programs, so it is no usual word.
 pub const KNOWN: &str = "known-failure";
 
-/// Clauses that had another name when earlier failures were saved, each with its name now.
-const RENAMED_CLAUSES: [(&str, &str); 14] = [
-    ("the healthy nodes stop taking writes", "the healthy nodes take no writes"),
-    ("a write waits though nothing is in its way", "a healthy leader does not answer a write"),
-    ("no progress after the calm", "no progress after the faults ended"),
-    ("no read succeeded after the calm", "no read succeeded after the faults ended"),
-    (
-        "a message carries the term in which the node is",
-        "a message carries its sender's current term",
-    ),
-    ("an answer answers what was asked", "an answer needs a matching request"),
-    (
-        "only an entry of the leader's own term is committed by counting",
-        "only entries of the leader's own term are committed by counting",
-    ),
-    ("who comes back has a new name", "a returning member has a new name"),
-    ("who is down stays down", "a member that is down stays down"),
-    ("a refuted suspicion is not held", "a refuted suspicion ends"),
-    ("who answers is not declared down", "a responsive member is not declared down"),
-    ("who is gone is declared down", "a failed member is declared down"),
-    ("news of a death spread", "news of a failure spreads"),
-    ("broadcasts reach all who stay connected", "broadcasts reach all connected members"),
-];
-
-/// The name that a clause of an earlier release has now.
-#[must_use]
-pub fn current_clause(saved: &str) -> &str {
-    RENAMED_CLAUSES.iter().find(|(before, _)| *before == saved).map_or(saved, |(_, now)| now)
-}
-
 /// Parses the value of a comment `fails`.
 fn parse_failure(text: &str) -> Option<Failure> {
     let (property, clause) = text.split_once(": ")?;
@@ -98,8 +71,7 @@ impl SavedFailure {
     /// Parses the comments of a file. The schedule itself is left for its target to parse.
     #[must_use]
     pub fn parse(text: &str) -> SavedFailure {
-        // Some editors put a byte order mark at the start of a file.
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        let text = without_mark(text);
         // Otherwise the first comment would hide all other lines.
         let text = &if text.contains('\n') { text.to_owned() } else { text.replace('\r', "\n") };
         let field = |name| fields(text, name).next().map(str::to_owned);

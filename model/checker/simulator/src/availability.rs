@@ -9,7 +9,6 @@ mod probes;
 
 use super::run_step::NoEffectReason;
 use super::{Harness, Run, Simulator};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_core::availability::{AVAILABLE, Adversity, Availability, Guarantee};
 use schism_core::node::Node;
 use schism_history::id::NodeId;
@@ -124,13 +123,9 @@ impl<N: Node> Phase<'_, '_, N> {
         self.note("it serves".to_owned());
         let recovery = self.now().since(self.healed_at);
         self.simulator.trace.remarks.account.add_recovery(recovery);
-        if self.simulator.schedule.kernel().has(KernelBehaviour::WideProbes) {
             let probes = self.probe_each_key(lasts)?;
             self.keep_writing(lasts)?;
             self.await_most_successes(probes, lasts)?;
-        } else {
-            self.keep_writing(lasts)?;
-        }
         checks.iter().for_each(|check| self.count(check));
         for &guarantee in &self.claim.guarantees {
             match guarantee {

@@ -81,9 +81,6 @@ pub struct Rules {
     pub follows_logs: bool,
     /// Whether the first request waits until the `Committed` facts show that no follower lags.
     pub awaits_commits: bool,
-    /// Whether the run replays a failure of an earlier release. So that it keeps failing, there is no overtime, no read
-    /// before the probe, and any answer to the probe counts.
-    pub is_legacy: bool,
 }
 
 impl Rules {
@@ -99,14 +96,13 @@ impl Rules {
             repeats_recurring_reads: true,
             follows_logs: false,
             awaits_commits: false,
-            is_legacy: false,
         }
     }
 
     /// The same rules in virtual time, where waiting is cheap.
     #[must_use]
-    pub fn in_virtual_time(self, is_legacy: bool) -> Rules {
-        Rules { overtime: self.settle.max(OVERTIME_MIN), is_legacy, ..self }
+    pub fn in_virtual_time(self) -> Rules {
+        Rules { overtime: self.settle.max(OVERTIME_MIN), ..self }
     }
 }
 
@@ -385,7 +381,7 @@ impl<N: Node> Ending<N> {
                 self.commits.warn(now, self.rules.settle);
             }
         }
-        match !self.rules.is_legacy && may_probe_overwrite(cluster) {
+        match may_probe_overwrite(cluster) {
             true => self.begin_reads(cluster, Stage::ReadFirst, now),
             false => self.enter(Stage::Probe, now),
         }
@@ -406,7 +402,7 @@ impl<N: Node> Ending<N> {
             Some(write) => {
                 self.pending = None;
                 if succeeded(cluster, write)
-                    && (self.rules.is_legacy || !cluster.is_declined(write))
+                    && !cluster.is_declined(write)
                 {
                     return self.complete_write(cluster, write, now);
                 }
@@ -568,7 +564,6 @@ impl<N: Node> Ending<N> {
         }
         let has_overtime = is_overdue
             && is_stable
-            && !self.rules.is_legacy
             && status < ReadStatus::Unserved
             && trace.counts.events < EVENTS_MAX;
         let overtime = match self.lagging.is_empty() && self.reads.are_agreed_but_rejected() {
@@ -649,7 +644,7 @@ impl<N: Node> Ending<N> {
         let used = trace.history.operations[..self.first_write].iter();
         self.keys = distinct(used.flat_map(|it| cluster.write_again(&it.op, FIRST_PROBE))).into();
         self.first_write = trace.history.operations.len();
-        if self.rules.allows_stale_reads && !self.rules.is_legacy {
+        if self.rules.allows_stale_reads {
             // If all replicas take writes, one that has restarted is the most likely to lose them.
             let restarted = trace.remarks.life_changes.last().map(|change| change.node);
             let is_its = |turn: &usize| restarted.is_some() && cluster.writer(*turn) == restarted;

@@ -91,7 +91,7 @@ impl<N: Node> Simulator<'_, N> {
             let is_wanted = match fact {
                 // Schedules of format 8 and earlier were saved without it. The check that it turns on would rename
                 // their failures.
-                Fact::FixedMembers => !self.run_options().lacks_progress_rules,
+                Fact::FixedMembers => self.run_options().has_progress_rules(),
                 _ => self.trace.recording.detailed_facts || !fact.is_model_step(),
             };
             if is_wanted {

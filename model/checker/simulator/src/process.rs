@@ -223,7 +223,7 @@ impl<N: Node> Simulator<'_, N> {
         let (seed, now, boot) = (self.seed, self.now, self.boot);
         let cause = step.map(|_| self.order);
         let has_first_rules =
-            schism_core::disk::StoredFiles::has_first_rules_on(self.schedule.kernel());
+            self.schedule.kernel().has_first_disk_rules();
         let process = self.process(id);
         process.io.stored_files.has_first_rules = has_first_rules;
         invariant!(process.is_down(), "a node that is up starts again");
@@ -438,7 +438,7 @@ impl<N: Node> Simulator<'_, N> {
             if restarts && self.end.is_none() {
                 self.start(id, None);
             }
-            if self.end.is_none() && self.awaits_shutdowns() {
+            if self.end.is_none() {
                 self.check_settled();
             }
         }

@@ -116,7 +116,7 @@ impl<N: Node> Simulator<'_, N> {
         let addresses = self.processes.iter().map(|process| process.io.host.address);
         let names = &self.schedule.claim.named_nodes;
         let mut reader =
-            FactReader::new(addresses, names, Accuracy::Exact).on_version(self.schedule.kernel());
+            FactReader::new(addresses, names, Accuracy::Exact);
         for io in self.processes.iter().map(|process| &process.io) {
             reader.set_default_group(io.id, io.host.default_group);
             reader.begin_life(io.id, io.incarnation, io.host.has_logged_facts);

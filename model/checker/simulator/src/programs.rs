@@ -123,8 +123,7 @@ impl<N: Node> Simulator<'_, N> {
     fn seed_of_test(&self, step: usize, written: Option<u64>) -> Seed {
         let (steps, key) = (&self.schedule.steps, self.plan.key(step));
         let Some(seed) = written.map(Seed) else { return self.seed.fork(key) };
-        let is_repeated = self.schedule.kernel().has(KernelBehaviour::DistinctStreams)
-            && steps[..step].iter().any(|earlier| earlier.action == steps[step].action);
+        let is_repeated = steps[..step].iter().any(|earlier| earlier.action == steps[step].action);
         if is_repeated { seed.fork(key) } else { seed }
     }
 

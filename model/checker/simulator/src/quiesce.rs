@@ -52,19 +52,17 @@ impl<N: Node> HealedCluster<N> for Simulator<'_, N> {
         Rules {
             pace: Pace::Simulated,
             allows_stale_reads: !self.lag_tolerant.is_empty(),
-            repeats_recurring_reads: !options.trusts_recurring_answers,
             follows_logs: true,
             awaits_commits: options.awaits_followers(),
-            ..rules.in_virtual_time(options.lacks_overtime)
+            ..rules.in_virtual_time()
         }
     }
 
     fn probe_write(&self, unique: u64) -> Op<N> {
-        // This option marks schedules of format 8 and earlier, which also had another probe.
-        if self.run_options().lacks_progress_rules {
-            N::Spec::earlier_probe(unique)
-        } else {
+        if self.run_options().has_progress_rules() {
             N::Spec::probe(unique)
+        } else {
+            N::Spec::earlier_probe(unique)
         }
     }
 
@@ -88,7 +86,7 @@ impl<N: Node> HealedCluster<N> for Simulator<'_, N> {
         let readers = self.readers();
         let mut nodes = readers.iter().map(|id| self.processes[id.index()].node.as_ref());
         let are_all_bound = nodes.all(|node| node.is_some_and(N::answers_reads_as_follower));
-        (are_all_bound && !self.run_options().lacks_progress_rules).then_some(readers.len())
+        (are_all_bound && self.run_options().has_progress_rules()).then_some(readers.len())
     }
 
     fn judge_responses(&self, history: &History<N::Spec>) -> Option<Violation> {
@@ -229,7 +227,7 @@ impl<N: Node> Simulator<'_, N> {
         let has_recovered = remarks.unconverged.is_none()
             && remarks.doubts.is_empty()
             && matches!(&end, End::Settled { lagging, unanswered_read: None, .. } if lagging.is_empty());
-        let is_checked = has_recovered && !self.run_options().lacks_progress_rules;
+        let is_checked = has_recovered && self.run_options().has_progress_rules();
         match is_checked.then(|| self.find_open_request()).flatten() {
             Some(request) => self.await_request(request, end, self.now),
             None => self.conclude(end),

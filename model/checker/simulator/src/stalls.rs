@@ -2,7 +2,6 @@
 
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{DeferredAction, Simulator};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_core::fault::{
     ActiveStall, END_OF_PREEMPTION, StallEvent, StallPlan, Target, ThreadDelay,
 };
@@ -35,11 +34,9 @@ impl<N: Node> Simulator<'_, N> {
     /// nothing from the time in which the cluster must recover.
     pub(super) fn end_stall(&mut self, id: NodeId, is_over: impl Fn(usize) -> bool) {
         let ended = self.process(id).io.host.stall.take_if(|stall| is_over(stall.step));
-        let Some(ActiveStall { step, plan, .. }) = ended else { return };
-        let ends_locks = self.schedule.kernel().has(KernelBehaviour::EndedStalls);
-        let ends_early = ends_locks || matches!(plan, StallPlan::Preemption(_));
+        let Some(ActiveStall { step, .. }) = ended else { return };
         let last = self.trace.remarks.thread_delays.iter().rfind(|delay| delay.step == step);
-        if last.is_some_and(|delay| ends_early && delay.until > self.now)
+        if last.is_some_and(|delay| delay.until > self.now)
             && self.end.is_none()
             && !self.process(id).is_blocked()
         {

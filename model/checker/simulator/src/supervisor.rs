@@ -7,7 +7,6 @@
 use super::panic_guard::CallFailure;
 use super::process::DownCause;
 use super::{DeferredAction, Simulator};
-use schism_base::kernel_version::KernelBehaviour;
 use schism_core::fault::SupervisedExit;
 use schism_core::node::Node;
 use schism_history::id::NodeId;
@@ -88,13 +87,8 @@ impl<N: Node> Simulator<'_, N> {
     /// Whether all nodes have finished their shutdowns, and have stayed up since their supervisors have started them.
     pub(crate) fn are_nodes_stable(&self) -> bool {
         let is_stopping = self.processes.iter().any(|process| process.shutdown.is_some());
-        !(is_stopping && self.awaits_shutdowns())
+        !is_stopping
             && self.processes.iter().all(|process| process.supervisor.stable_at <= self.now)
-    }
-
-    /// Whether the run lasts until each shutdown is over, since that could hang or crash.
-    pub(super) fn awaits_shutdowns(&self) -> bool {
-        self.schedule.kernel().has(KernelBehaviour::AwaitsShutdowns)
     }
 
     /// The end of a run whose quiesce phase has timed out, if a node keeps exiting or is still down.

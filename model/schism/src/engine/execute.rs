@@ -394,8 +394,7 @@ impl Engine {
     pub(crate) fn looking_for(&self, saved: &SavedFailure) -> Engine {
         let mut engine = self.clone();
         engine.subject.saved_failure.clone_from(&saved.failure);
-        engine.subject.options.lacks_overtime = saved.has_earlier_ending();
-        engine.subject.follow_format(saved.kernel().unwrap_or_default().format());
+        engine.subject.follow(saved.migration());
         engine.subject.options.waits_out_livelocks =
             saved.failure.as_ref().is_some_and(|it| it.wide_clause() != LIVELOCK);
         engine

@@ -298,11 +298,12 @@ fn replay_marked_file(
         _ => None,
     };
     let status = FailureStatus::Known(saved.known_reason().unwrap_or_default().to_owned());
-    let marked_faults = saved.marks_any_target().then(|| replay.faults.clone());
+    let migration = saved.migration();
+    let marked_faults = migration.marks_any_target.then(|| replay.faults.clone());
     let covered =
         marked_faults.clone().map_or_else(|| replay.faults.clone(), |it| it.with_hits([]));
     for identity in saved.marked_identities(own, &covered) {
-        let (file_fails, is_marked_by_name) = (own.is_some(), saved.marks_by_name());
+        let (file_fails, is_marked_by_name) = (own.is_some(), migration.marks_by_name);
         let is_same = |known: &&mut DistinctFailure| {
             known.identity.as_ref().is_some_and(|it| it.covers(&identity) && identity.covers(it))
         };

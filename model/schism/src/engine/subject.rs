@@ -30,7 +30,6 @@ use hunt_result::HuntResult;
 use policy::Policy;
 use runner::Runner;
 use running::RunningSchedules;
-use schism_base::kernel_version::KernelBehaviour;
 use schism_core::availability::{AVAILABLE, Availability};
 use schism_core::campaign;
 use schism_core::fault::{ActionSet, NamedNode};
@@ -59,15 +58,13 @@ use schism_search::identity::Identity;
 use schism_search::neighbours::{NEIGHBOUR_SEED, NeighbourResult, Variation, neighbour};
 use schism_search::saved_failure;
 use schism_search::saved_failure::SavedFailure;
+use schism_search::saved_failure::migrate::Migration;
 use schism_search::saved_failure::owner::Owner;
 use schism_simulator::{Op, Recording};
 use simulation::{Boot, Simulation};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
-
-/// See [`RunOptions::lacks_progress_rules`].
-const FIRST_FORMAT_WITH_PROGRESS_RULES: u32 = 9;
 
 /// A property of a check.
 pub(crate) enum Judge<N: Node> {
@@ -501,15 +498,10 @@ impl<N: Node> Subject<N> {
         account.escape_gaps().into_iter().next().map_or(verdict, RunVerdict::Unknown)
     }
 
-    /// Lets a failure that was saved in this format keep its trace and its name.
-    pub(crate) fn follow_format(&mut self, format: u32) {
-        self.options.lacks_progress_rules = format < FIRST_FORMAT_WITH_PROGRESS_RULES;
-        self.options.trusts_recurring_answers = self.options.lacks_progress_rules;
-        self.options.saves_truncations_with_names =
-            format <= KernelBehaviour::UnsavedTruncations.last_version_without().format();
-        for clause in Clause::ALL.into_iter().filter(|clause| clause.first_format() > format) {
-            self.accept_clause(clause);
-        }
+    /// Lets the failure of a file keep its trace and its name.
+    pub(crate) fn follow(&mut self, file: Migration) {
+        self.options.saved_on = file.kernel;
+        file.later_clauses.iter().for_each(|clause| self.accept_clause(*clause));
     }
 
     pub(crate) fn skipped_clauses(&self) -> SkippedClauses {

@@ -5,7 +5,7 @@ use super::creations::Creation;
 use super::directory::{DIRECTORY, Directory, Kind, Truncation, change};
 use super::stored_files::{Content, File, StoredFiles};
 use crate::node::{Effect, Node};
-use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
+use schism_base::kernel_version::KernelBehaviour;
 
 impl<N: Node> Disk<'_, N> {
     /// Cuts a log to a length, or extends it with zeros. A missing log is created.
@@ -30,8 +30,7 @@ impl<N: Node> Disk<'_, N> {
         let copy = self.io.stored_files.unused_name();
         let is_synced = self.io.disk().was_synced(log);
         let host = &self.io.host;
-        let change = if host.kernel.has(KernelBehaviour::UnsavedTruncations)
-            && !host.options.saves_truncations_with_names
+        let change = if host.kernel.min(host.options.saved_on).has(KernelBehaviour::UnsavedTruncations)
         {
             // The log must still exist if a power loss keeps only its name.
             self.io.stored_files.creation_of(log).is_synced = is_synced;
@@ -166,15 +165,6 @@ impl<N: Node> Disk<'_, N> {
 }
 
 impl StoredFiles {
-    /// Whether a version has the first rules for power losses, which the failures that it has saved may need. There, a
-    /// truncation makes the bytes of its log durable, and the sync of a new file covers no earlier rename.
-    #[must_use]
-    pub fn has_first_rules_on(version: KernelVersion) -> bool {
-        /// The format of the release that added truncations and renames.
-        const FORMAT: u32 = 8;
-        KernelVersion::of_format(FORMAT) == Some(version)
-    }
-
     /// Whether a file has this name, even an empty one.
     fn exists(&self, name: &str) -> bool {
         self.find(name).is_some_and(|file| self.files[file].len() > 0)

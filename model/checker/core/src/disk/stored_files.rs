@@ -31,7 +31,7 @@ pub struct StoredFiles {
     /// The index of the [`DIRECTORY`], if there is one.
     pub(super) directory_cell: Option<usize>,
     pub(super) creations: Creations,
-    /// See [`StoredFiles::has_first_rules_on`].
+    /// See [`KernelVersion::has_first_disk_rules`](schism_base::kernel_version::KernelVersion::has_first_disk_rules).
     pub has_first_rules: bool,
 }
 

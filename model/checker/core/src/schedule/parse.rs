@@ -46,7 +46,7 @@ impl<Op> Schedule<Op> {
     #[doc(hidden)]
     pub fn parse_with(text: &str, parse_op: ParseOp<Op>) -> Result<Schedule<Op>, Error> {
         // Some editors put a byte order mark at the start of a file.
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        let text = schism_base::text::without_mark(text);
         let mut schedule: Option<Schedule<Op>> = None;
         let mut line_number = 0;
         for (index, full_line) in text.split('\n').enumerate() {

@@ -147,23 +147,3 @@ fn a_wrong_field_is_named() {
     assert_eq!(judge("n1 elected term=-1"), negative);
     assert_eq!(judge("n1 elected term=0x10; n2 elected term=16.0"), "one leader in a term");
 }
-
-#[test]
-fn a_name_is_free_in_the_versions_before_the_one_that_reserves_it() {
-    let earlier = KernelVersion::new(5).expect("it was released");
-    let later = KernelVersion::new(6).expect("it was released");
-    for name in ["change-proposed", "follower-matched", "log-truncated"] {
-        let fields = vec![("bytes".to_owned(), Field::Text("7".to_owned()))];
-        let line =
-            ReportedFact { name: name.to_owned(), fields, text: String::new(), is_logged: false };
-        let read = |version| {
-            let reader = FactReader::new([None].into_iter(), &[], Accuracy::Exact);
-            let mut remarks = Remarks::default();
-            let record = Record { history: &History::<PutGet>::default(), remarks: &mut remarks };
-            let facts = reader.on_version(version).read_line(NodeId(1), Ok(&line), record).facts;
-            (facts == [Fact::Custom { name, values: [7, 0, 0] }], remarks.doubts.len())
-        };
-        let results = [earlier, earlier.corrected(), later].map(read);
-        assert_eq!(results, [(true, 0), (false, 1), (false, 1)], "{name}");
-    }
-}

@@ -83,11 +83,6 @@ impl ProgramFile {
     }
 }
 
-/// The comment of schedules that are saved on the simulated kernel. It ties them to the kernel's version.
-pub fn format_comment() -> String {
-    format!("# format {}\n", KernelVersion::LATEST.format())
-}
-
 /// The file name of an absolute path, and any other name as it is. A committed file names no directory of a computer.
 pub fn without_directory(name: &str) -> &str {
     let file = Some(Path::new(name)).filter(|path| path.is_absolute()).and_then(Path::file_name);
@@ -147,34 +142,15 @@ impl SavedFailure {
         named.or((self.failure.is_some() || self.digest.is_some()).then_some(TimeKind::Real))
     }
 
-    /// Whether a release with a shorter quiesce phase saved the file. Its digest then differs even for the same code.
-    #[must_use]
-    pub fn has_earlier_ending(&self) -> bool {
-        self.kernel()
-            .is_ok_and(|it| !it.has(schism_base::kernel_version::KernelBehaviour::Overtime))
-    }
-
-    /// The number in the comment `format`. One that is too large for the type counts as the largest.
-    pub(super) fn format(&self) -> Option<u32> {
-        let is_number = |word: &&str| word.bytes().all(|byte| byte.is_ascii_digit());
-        let number = super::fields(&self.text, "format").find(is_number);
-        number.map(|it| it.parse().unwrap_or(u32::MAX))
-    }
-
     /// The version of the kernel on which the file was saved. The latest for a schedule that somebody wrote.
     pub fn kernel(&self) -> Result<KernelVersion, Error> {
-        let named = self.format();
-        let is_saved = self.failure.is_some() || self.digest.is_some();
-        let format = named.unwrap_or(if is_saved { 0 } else { KernelVersion::LATEST.format() });
-        KernelVersion::of_format(format).ok_or_else(|| {
-            Error::new(format!("it has format {format}, which needs a later release of Schism"))
-        })
+        Ok(self.migrate()?.kernel)
     }
 
     /// Whether its comments determine its version, as they do if a run has written them.
     pub fn has_version(&self) -> bool {
         let saved = SavedFailure::parse(&self.text);
-        self.format().is_some() || saved.failure.is_some() || saved.digest.is_some()
+        self.migration().is_numbered || saved.failure.is_some() || saved.digest.is_some()
     }
 
     /// The schedule without its comments. If those determine its version, the header names it instead.
@@ -183,9 +159,9 @@ impl SavedFailure {
         let lines =
             self.text.lines().filter(|line| !line.starts_with('#') && !line.trim().is_empty());
         let text: String = lines.flat_map(|line| [line, "\n"]).collect();
-        match self.kernel() {
-            Ok(version) if self.format().is_some() || self.time() == Some(TimeKind::Virtual) => {
-                with_given_version(&text, version)
+        match self.migrate() {
+            Ok(file) if file.is_numbered || self.time() == Some(TimeKind::Virtual) => {
+                with_given_version(&text, file.kernel)
             }
             _ => text,
         }
@@ -227,17 +203,6 @@ mod tests {
             Some(TimeKind::Virtual)
         );
         assert_eq!(time("# target redis\nnodes 1"), None);
-    }
-
-    #[test]
-    fn the_format_of_a_saved_failure_decides_its_kernel() {
-        let kernel = |text: &str| SavedFailure::parse(text).kernel().map(KernelVersion::number);
-        assert_eq!(kernel("# fails  a: b\nnodes 1"), Ok(1));
-        assert_eq!(kernel("# fails  a: b\r\n# format 5\r\nnodes 1"), Ok(2));
-        assert_eq!(kernel("# format 6\nnodes 1"), Ok(3));
-        assert_eq!(kernel("# format of keys\nnodes 1"), Ok(KernelVersion::LATEST.number()));
-        assert!(kernel("# fails  a: b\n# format 99\nnodes 1").is_err());
-        assert!(kernel("# fails  a: b\n# format 99999999999\nnodes 1").is_err());
     }
 
     #[test]

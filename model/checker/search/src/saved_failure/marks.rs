@@ -9,11 +9,6 @@ use schism_history::verdict::{Failure, Violation, message_pattern};
 
 /// The comment with a [`message_digest`].
 const MESSAGE: &str = "message";
-/// The first format of schedules in which the name of a failure has its detail.
-const DETAILED_FORMAT: u32 = 7;
-/// The first format in which a mark stands for an [`Identity`]. It is also the only one whose messages can lack a word
-/// that equals a password.
-const IDENTITY_FORMAT: u32 = 8;
 
 /// The line of a file that records a [`message_digest`], with its line break; empty for `None`.
 #[must_use]
@@ -27,30 +22,8 @@ impl SavedFailure {
         fields(&self.text, "fails").filter_map(parse_failure)
     }
 
-    fn messages(&self) -> impl Iterator<Item = u64> {
+    pub(super) fn messages(&self) -> impl Iterator<Item = u64> {
         fields(&self.text, MESSAGE).filter_map(|hex| u64::from_str_radix(hex, 16).ok())
-    }
-
-    /// Whether the file is from a release in which a mark covered each failure with its name.
-    #[must_use]
-    pub fn marks_by_name(&self) -> bool {
-        // A file of real time has no format. Since format 8, it explains a failure only by its clause.
-        let has_short_explanation = || {
-            let ending = self.failure.as_ref().map(|it| format!(": {}", it.wide_clause()));
-            let mut lines = self.text.lines().zip(self.text.lines().skip(1));
-            ending.is_some_and(|it| lines.any(|(line, next)| line.ends_with(&it) && next == "#"))
-        };
-        let is_earlier = match self.format() {
-            Some(format) => format < IDENTITY_FORMAT,
-            None => self.digest.is_some() && !has_short_explanation(),
-        };
-        is_earlier && self.messages().next().is_none()
-    }
-
-    /// Whether the file is from a release in which a mark covered the faults of any role and any action.
-    #[must_use]
-    pub fn marks_any_target(&self) -> bool {
-        self.format().is_none_or(|format| format <= IDENTITY_FORMAT) && !self.has_digests()
     }
 
     /// The failures that a marked file hides, if its schedule has these `faults`. `own` is the violation of its replay,
@@ -108,8 +81,8 @@ impl SavedFailure {
         }
         // Only builds with debug information name the function of a panic.
         let is_same_panic = saved.panic_file().is_some() && now.failure.matches_saved(saved);
-        let has_digests = self.format().is_some_and(|format| format > IDENTITY_FORMAT);
-        let is_named = |name: &Failure, saved: &Failure| match is_of_neighbour || has_digests {
+        let file = self.migration();
+        let is_named = |name: &Failure, saved: &Failure| match is_of_neighbour || file.has_mask_digests {
             true => name.is_named_by(saved),
             false => name.may_be_named_by(saved),
         };
@@ -130,8 +103,7 @@ impl SavedFailure {
         if name.detail().is_none() {
             return saved.detail().is_none() || !saved.is_about_progress();
         }
-        let has_detailed_names = self.kernel().is_ok_and(|it| it.format() >= DETAILED_FORMAT);
-        if saved.detail().is_some() || has_detailed_names {
+        if saved.detail().is_some() || file.has_detailed_names {
             return false;
         }
         // All segmentation faults had one name.
@@ -166,7 +138,7 @@ impl SavedFailure {
         let headline = without_digests(&now.headline);
         let words = headline.split(|letter: char| !letter.is_alphabetic());
         let mut masked = words.filter(|_| !is_of_neighbour).chain([""]);
-        self.format().is_none_or(|format| format <= IDENTITY_FORMAT)
+        !self.migration().has_mask_digests
             && masked.any(|word| digest_without_word(&headline, word) == message)
     }
 

@@ -27,8 +27,11 @@ use schism_reference::internal::Needs;
 use schism_reference::{Clause, SkippedClauses};
 use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
 use schism_search::saved_failure::conditions::SystemDigests;
+use schism_search::saved_failure::migrate::format_comment;
 use schism_search::saved_failure::{SavedFailure, fields};
 use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::path::Path;
 
 /// The comments of a saved failure that name an input of its property, and an action that failed in its own run.
 pub(super) const NEEDS: &str = "needs";
@@ -266,7 +269,7 @@ pub(crate) fn refute_fix(
             let is_same_run = saved.digest == Some(trace.digest);
             unchanged_system(saved.digests()?, subject.digests()?, is_same_run)
         }
-        false => changed_only_tests(subject, saved),
+        false => changed_only_tests(subject, saved).or_else(|| changed_only_kernel(subject, saved)),
     })?;
     Some(format!("it failed `{failure}`, and {reason}"))
 }
@@ -325,6 +328,22 @@ fn changed_only_tests(subject: &Subject<AnyNode>, saved: &SavedFailure) -> Optio
     (is_found_by_test && is_same_system && !has_report && !tests.is_empty()).then(|| {
         let tests = tests.join(" and ");
         format!("of its programs only {tests} has changed, which may no longer detect the bug")
+    })
+}
+
+/// Why the pass of an old file may be due to a correction of the simulated kernel, and not to one of the system.
+fn changed_only_kernel(subject: &Subject<AnyNode>, saved: &SavedFailure) -> Option<String> {
+    let file_name = |target: &str| Path::new(target).file_name().map(OsStr::to_owned);
+    let is_same_target = file_name(saved.target.as_deref()?) == file_name(&subject.name);
+    let is_exposed = saved.migration().predates_system_digests
+        && subject.policy().has_kernel
+        && subject.changed_programs(saved).is_empty();
+    (is_exposed && is_same_target).then(|| {
+        format!(
+            "the simulated kernel has been corrected since, while no program is known to have changed. If you have \
+             fixed the bug, replace the comment `# format` by `{}`",
+            format_comment().trim_end()
+        )
     })
 }
 

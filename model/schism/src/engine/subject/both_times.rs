@@ -10,7 +10,7 @@ use super::inspect::Sources;
 use super::runner::Runner;
 use super::{RunVerdict, Subject};
 use crate::engine::settings::{Settings, env_var};
-use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
+use schism_base::kernel_version::KernelVersion;
 use schism_core::campaign::{CancelScope, CaseTimeout, StopFlag, is_cancelled};
 use schism_core::fault::Nemesis;
 use schism_core::node::Node;
@@ -24,7 +24,8 @@ use schism_properties::judge::Property;
 use schism_recording::trace::{ASSERTION_PROPERTY, Digest, End, Recording, Trace};
 use schism_reference::fact::are_exact;
 use schism_search::any_node::{AnyNode, AnyOp};
-use schism_search::saved_failure::conditions::{ProgramFile, comments, format_comment};
+use schism_search::saved_failure::conditions::{ProgramFile, comments};
+use schism_search::saved_failure::migrate::format_comment;
 use schism_search::saved_failure::{SavedFailure, TimeKind};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -194,15 +195,9 @@ impl<N: Node> Subject<N> {
     /// The version of the simulated kernel on which a text was saved, if it was.
     pub(crate) fn saved_kernel(&self, text: &str) -> Result<Option<KernelVersion>, Error> {
         let is_service = self.capabilities().has_kernel;
-        if !is_service && self.programs.is_none() && has_available_step(text) {
-            // No earlier release recorded the version of plain nodes.
-            let (saved, probes) =
-                (SavedFailure::parse(text).kernel()?, KernelBehaviour::WideProbes);
-            return Ok(Some(if saved.has(probes) { saved } else { probes.last_version_without() }));
-        }
         if !is_service && self.programs.is_none() && text.contains("power-loss") {
             let saved = SavedFailure::parse(text).kernel().ok();
-            return Ok(saved.filter(|it| schism_core::disk::StoredFiles::has_first_rules_on(*it)));
+            return Ok(saved.filter(|it| it.has_first_disk_rules()));
         }
         let saved = (is_service || self.programs.is_some()).then(|| SavedFailure::parse(text));
         let saved = saved.filter(|saved| is_service || saved.time() != Some(TimeKind::Real));
@@ -531,12 +526,6 @@ pub const FAILED_SET_UP: &str = "the set-up failed: ";
 /// A sentence in that reason, if the programs ran and answered. Real processes would only repeat their answers.
 #[doc(hidden)]
 pub const REFUSED_SET_UP: &str = "The nodes kept refusing that request";
-
-/// Whether the text of a schedule has a step `available`, whose probes depend on the version.
-fn has_available_step(text: &str) -> bool {
-    let steps = text.lines().filter_map(|line| line.split('#').next());
-    steps.flat_map(str::split_whitespace).any(|word| word == schism_core::availability::AVAILABLE)
-}
 
 /// The first line of a reason, and the second one if the first announces it.
 fn first_sentence(reason: &str) -> String {

@@ -3,8 +3,7 @@
 
 use super::clock::Work;
 use super::simulation::RunMode;
-use super::{FIRST_FORMAT_WITH_PROGRESS_RULES, Judge, RunVerdict, Subject, timings};
-use schism_base::kernel_version::KernelBehaviour;
+use super::{Judge, RunVerdict, Subject, timings};
 use schism_core::campaign;
 use schism_core::node::Node;
 use schism_core::sabotage::Sabotage;
@@ -96,10 +95,7 @@ impl<N: Node> Subject<N> {
         let simulation = runner.event_control().unwrap_or_else(|| self.simulation());
         let lag_tolerant = self.lag_tolerant_properties();
         let mut options = self.options;
-        options.trusts_recurring_answers |=
-            !schedule.kernel().has(KernelBehaviour::RecurringAnswers);
-        options.lacks_progress_rules |=
-            schedule.kernel().format() < FIRST_FORMAT_WITH_PROGRESS_RULES;
+        options.saved_on = options.saved_on.min(schedule.kernel());
         options.stuck_followers = self.warning_levels.of(WarningKind::StuckFollower);
         let timed = timings::TimedRun::begin();
         let trace = self.track(schedule, || {

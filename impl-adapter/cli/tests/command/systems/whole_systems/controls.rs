@@ -1,7 +1,6 @@
 //! A pass shows that its checks can fail, and a fix needs a system that has changed.
 
 use super::Target;
-use schism_base::kernel_version::KernelVersion;
 
 /// Stores the path of each POST, and lists all of them. `store.py` is its storage.
 const SERVICE: &str = r#"import socket
@@ -145,7 +144,7 @@ fn a_mark_covers_only_the_faults_of_its_role() {
     save_loss(&target, (2, "billing"));
     let saved = std::fs::read_to_string(target.0.path().join("bug.schedule")).expect("it exists");
     let search = "check my.toml --cases 12 --seed 1 --jobs 1 --save marks --shrink-seconds 1";
-    let format = format!("# format {}\n", KernelVersion::LATEST.format());
+    let format = schism_search::saved_failure::migrate::format_comment();
     let earlier = saved.replace(&format, "# format 8\n").replace("# checks", "#");
     for (mark, code, text) in [
         (earlier, 3, "it also occurred without `crashes` (billing), so that may be another bug"),
