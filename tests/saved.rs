@@ -153,7 +153,7 @@ fn new_cases_run_after_a_saved_failure_passes() {
     let (folder, _) = save_failure("passes");
     let checked = check_saving_failures(&folder, no_quirk).expect("it can be checked");
     assert_eq!((checked.verdict, checked.tally.cases), (CheckVerdict::Pass, CASES));
-    assert_eq!(checked.tally.passing_saved_failures, 1);
+    assert_eq!(checked.tally.saved.passing_saved_failures, 1);
     let passes = ReplayResult::Passes { effective_steps: 1, saved_effective_steps: Some(1) };
     assert_eq!(checked.replayed[0].1, passes);
     assert!(!passes.is_stale());
@@ -162,7 +162,10 @@ fn new_cases_run_after_a_saved_failure_passes() {
         assert!(!matches!(event, Event::Request { op: Get(3), .. }), "another unlucky key");
     });
     let checked = checked.expect("it can be checked");
-    assert_eq!((checked.verdict, checked.tally.passing_saved_failures), (CheckVerdict::Fail, 1));
+    assert_eq!(
+        (checked.verdict, checked.tally.saved.passing_saved_failures),
+        (CheckVerdict::Fail, 1)
+    );
 }
 
 #[test]
@@ -379,7 +382,7 @@ fn a_file_whose_check_no_longer_works_guards_nothing() {
         rewrite_file(&file, |text| format!("# fails  {failure}\n{text}"));
         let checked = check_saving_failures(&folder, no_quirk).expect("it can be checked");
         assert_eq!(
-            (checked.verdict, checked.tally.passing_saved_failures),
+            (checked.verdict, checked.tally.saved.passing_saved_failures),
             (CheckVerdict::Pass, 0)
         );
         let summary = &checked.summary;
@@ -427,7 +430,7 @@ fn a_property_whose_failures_have_another_name_can_be_fixed() {
             check.try_run(&mut |_| {}).expect("it can be checked")
         });
         assert_eq!(broken.verdict, CheckVerdict::Fail);
-        assert_eq!(fixed.tally.passing_saved_failures, 1, "{}", fixed.report);
+        assert_eq!(fixed.tally.saved.passing_saved_failures, 1, "{}", fixed.report);
     }
 }
 

@@ -27,8 +27,8 @@ fn search(check: Check<raft_rs::Server>, nodes: u32, cases: u64) -> Counts {
         cases: tally.cases,
         operations: tally.operations.iter().sum(),
         acknowledged: tally.operations[0],
-        faults: tally.faults.iter().sum(),
-        messages: tally.sent,
+        faults: tally.injected.faults.iter().sum(),
+        messages: tally.traffic.sent,
     }
 }
 

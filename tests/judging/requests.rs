@@ -48,7 +48,7 @@ fn a_store_that_recognises_repeated_requests_passes() {
     let check = isolated_check(boot, "careful", 500).nodes(1).survives(Nemesis::new().retries());
     let checked = check.linearizable().try_run(&mut |_| {}).expect("it can be checked");
     assert_eq!(checked.verdict, CheckVerdict::Pass, "{}", checked.report);
-    assert!(checked.tally.faults[FaultKind::Retries as usize] > 500);
+    assert!(checked.tally.injected.faults[FaultKind::Retries as usize] > 500);
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn the_claim_everything_does_not_include_retries() {
     let checked = check.survives(claim).linearizable().try_run(&mut |_| {});
     let checked = checked.expect("it can be checked");
     assert_eq!(checked.verdict, CheckVerdict::Pass, "{}", checked.report);
-    assert_eq!(checked.tally.faults[FaultKind::Retries as usize], 0);
+    assert_eq!(checked.tally.injected.faults[FaultKind::Retries as usize], 0);
 }
 
 #[test]

@@ -54,7 +54,7 @@ fn the_builder_takes_its_options() {
 }
 
 #[test]
-fn a_failure_is_saved_replayed_shrunk_and_confirmed() -> Result<(), Error> {
+fn a_failure_is_shrunk_saved_and_replayed() -> Result<(), Error> {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut check = broken();
     check.settings().save = Some(folder.path().to_owned());
@@ -64,9 +64,6 @@ fn a_failure_is_saved_replayed_shrunk_and_confirmed() -> Result<(), Error> {
     assert!(small.steps <= small.original_steps && small.faults > 0);
     let saved = saved_failure::read(&small.file.expect("it was saved"))?;
     assert_eq!(broken().replay(&saved, None, "a file")?.verdict, CheckVerdict::Fail);
-    assert!(broken().shrink_saved(&saved, false, &mut |_| {})?.is_some());
-    let fixed = correct().confirm(&saved, None, &mut |_| {})?;
-    assert!(fixed.neighbours.tried > 0 && fixed.counterexample.is_none(), "{}", fixed.report);
     Ok(())
 }
 

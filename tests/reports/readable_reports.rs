@@ -73,7 +73,7 @@ fn diagram(nodes: u32, columns: usize) -> Vec<String> {
     let steps = steps
         + &(1..=20).map(|n| format!("@{}us c3 -> n1 get k8\n", 308_000 + n)).collect::<String>();
     let mut check = crate::isolated_check(store(no_quirk), "stores", 1).linearizable();
-    check.settings().columns = columns;
+    check.settings().invocation.columns = columns;
     let saved = SavedFailure::parse(&format!("nodes {nodes} quiet\n{steps}"));
     let report = check.replay(&saved, None, "it").expect("it can be parsed").report;
     let lines = report.lines().skip_while(|line| !line.contains("time     clients"));

@@ -96,7 +96,7 @@ nodes 3 quiet survives crashes down:2
     );
     let confirm = |mut check: schism::Check<_>| {
         (check.settings().effort.cases, check.settings().save) = (2, None);
-        check.seed(1).confirm(&saved, None, &mut |_| {}).expect("it can be read").verdict
+        check.seed(1).confirm(&saved, None, &mut |_| {}).expect("it can be read").0.verdict
     };
     let raft = || schism_raft::targets::raft_check(schism_raft::Config::default());
     let claim = "majority within 5s".parse().expect("it is a claim");

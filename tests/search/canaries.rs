@@ -145,6 +145,10 @@ fn the_unmodified_cluster_passes_all_schedules() {
     assert_eq!(checked.verdict, CheckVerdict::Pass, "{}", checked.report);
     assert_eq!((checked.tally.cases, checked.tally.unknown), (cases, 0));
     for kind in targets::raft_claim().kinds() {
-        assert!(checked.tally.faults[kind as usize] > 0, "{} never took effect", kind.word());
+        assert!(
+            checked.tally.injected.faults[kind as usize] > 0,
+            "{} never took effect",
+            kind.word()
+        );
     }
 }

@@ -120,8 +120,11 @@ fn timers_that_expire_anyway_or_never_lengthen_no_fault() {
     let claim = Nemesis::new().partitions();
     let with_timers = run(isolated_check(boot, "timers", 60).survives(claim.clone()));
     let without = run(isolated_check(store(no_quirk), "none", 60).survives(claim));
-    assert_eq!(with_timers.tally.fault_reach.longest, without.tally.fault_reach.longest);
-    assert!(without.tally.fault_reach.longest > seconds(1));
+    assert_eq!(
+        with_timers.tally.injected.fault_reach.longest,
+        without.tally.injected.fault_reach.longest
+    );
+    assert!(without.tally.injected.fault_reach.longest > seconds(1));
 }
 
 /// Refuses all requests for 15 s after each start.

@@ -258,7 +258,7 @@ fn a_write_must_be_applied_only_in_the_group_that_has_appended_it() {
 /// Runs nodes that report lines such as `n1 elected term=1` at their start. Those from n4 on have a default group.
 fn run_lines(lines: &str, steps: &str) -> Trace<Store> {
     run(&format!("nodes 5; {steps}"), &|io| {
-        io.host.default_group = (io.id().0 >= 4).then_some("second");
+        io.host.facts.default_group = (io.id().0 >= 4).then_some("second");
         for line in lines.split("; ") {
             let Some(text) = line.strip_prefix(&format!("{} ", io.id())) else { continue };
             let pairs = text.split(' ').filter_map(|word| word.split_once('='));

@@ -55,7 +55,8 @@ fn search(cluster: Check<Server>, cases: u64) -> Result<CheckReport, Error> {
     settings.save = None;
     // The tour shows neither the result of sabotage nor hints for `cargo test`.
     settings.sabotage = Thoroughness::Off;
-    settings.command = Some("cargo run -- replay".to_owned());
+    settings.invocation.command =
+        Some(schism::internal::SuggestedCommand::new("cargo run --", "replay"));
     check.try_run(&mut |_| {})
 }
 

@@ -266,6 +266,7 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
         self.state.records_status = schedule.has_expectations();
         self.settings.client_timeout = schedule.timing.client_timeout;
         self.state.claim = schedule.claim.clone();
+        self.state.idle = schedule.header.idle;
         self.state.timing.settle = self.settings.quiesce_timeout.max(schedule.timing.settle);
         for node in self.nodes() {
             let now = self.now();

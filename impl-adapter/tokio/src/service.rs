@@ -131,7 +131,7 @@ impl<S: Spec<Ret: DeserializeOwned>> Program<Service<S>> for Reports {
                 log(&format!("ERROR panicked at {place}: {message}"));
                 let text = format!("survived a panic at {place}: {message}");
                 let warning = Warning::new(WarningKind::Exception, io.id(), &location, text);
-                io.host.warnings.push(warning);
+                io.host.event.warnings.push(warning);
                 self.backtraces.insert(location, (place, frames));
             }
         }
@@ -176,10 +176,10 @@ impl<S: Spec<Ret: DeserializeOwned>> Program<Service<S>> for Reports {
         if let Some(reason) = self.bad_recovery.take().filter(|_| failure.location.is_empty()) {
             let mut violation = reason.violation(failure.message.clone());
             violation.nodes.push(io.id());
-            io.host.violation = Some(Box::new(violation));
+            io.host.event.violation = Some(Box::new(violation));
         } else if let Some((place, frames)) = self.backtraces.remove(&failure.location) {
             if is_logging() {
-                io.host.backtrace = [vec![place], describe_frames(&frames)].concat();
+                io.host.event.backtrace = [vec![place], describe_frames(&frames)].concat();
             }
         } else if let Some(crash) = crash {
             let (node, clause) = (io.id(), failure.location.clone());
@@ -187,7 +187,8 @@ impl<S: Spec<Ret: DeserializeOwned>> Program<Service<S>> for Reports {
                 crash.violation(node, io.now(), format!("{node} ended: {}", failure.message));
             exit.failure = crash.identify(Failure { clause, ..exit.failure });
             exit.headline = format!("{node} ended without being stopped");
-            (io.host.violation, io.host.backtrace) = (Some(Box::new(exit)), crash.lines);
+            (io.host.event.violation, io.host.event.backtrace) =
+                (Some(Box::new(exit)), crash.lines);
         }
         panic_any(failure)
     }

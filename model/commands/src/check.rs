@@ -301,12 +301,12 @@ pub(crate) fn search(
     console: &mut Console<'_, '_>,
 ) -> Result<(CheckReport, String), Error> {
     let settings = &target.0.settings;
-    let time = settings.effort.time.map(|time| time.saturating_sub(settings.time_spent));
+    let time = settings.effort.time.map(|time| time.saturating_sub(settings.invocation.time_spent));
     let bar = ProgressBar::new(console.is_terminal(), name, target.max_cases(), time);
     let bar = if is_system { bar.with_lines("search") } else { bar };
     let (console, mut first) = (RefCell::new(console), None);
     let announce = &mut |line: &str| {
-        if !settings.keeps_going {
+        if !settings.invocation.keeps_going {
             bar.finish();
         }
         bar.suspend(|| console.borrow_mut().print_note(line));
@@ -319,7 +319,7 @@ pub(crate) fn search(
         let _ = bar.suspend(|| console.borrow_mut().print(&format!("{text}\n")));
     };
     let progress = &mut |done| {
-        bar.set_limit(settings.planned_cases.load(Ordering::Relaxed));
+        bar.set_limit(settings.invocation.planned_cases.load(Ordering::Relaxed));
         bar.set_count(done);
     };
     let checked = target.check(progress, announce, on_report);
@@ -520,7 +520,7 @@ impl Serialize for CheckResult<'_> {
         let CheckResult { checked, time, coverage, scenario, live, error_budget, error, .. } = self;
         let tally = &checked.tally;
         let [ok, refused, unknown] = tally.operations;
-        let faults = FaultKind::ALL.iter().map(|kind| kind.word()).zip(tally.faults);
+        let faults = FaultKind::ALL.iter().map(|kind| kind.word()).zip(tally.injected.faults);
         let saved = checked.replayed.iter().map(|(file, replayed)| {
             let neighbours = checked.neighbours().iter().find(|(path, _)| path == file);
             json_object! {

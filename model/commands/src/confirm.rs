@@ -51,14 +51,14 @@ pub(crate) fn confirm(
         );
     }
     let is_limited = args.similar.cases.is_none() && entry.is_system && entry.target.repeats();
-    check.settings.confirm_time = is_limited.then_some(TIME_FOR_PROGRAMS);
+    check.settings.invocation.confirm_time = is_limited.then_some(TIME_FOR_PROGRAMS);
     let planned = check.settings.effort.cases;
     // With a time limit, the final number is not known.
     let total = (!is_limited).then_some(planned);
     let bar = ProgressBar::new(console.is_terminal(), &entry.name, total, None);
     let bar = if entry.is_system { bar.with_lines("similar") } else { bar };
     let progress = &mut |done| bar.set_count(done);
-    let confirmed = check.confirm_with_entries(&input.saved, input.file, progress);
+    let confirmed = check.confirm(&input.saved, input.file, progress);
     bar.finish();
     let (confirmed, entries) = match confirmed {
         Ok(confirmed) => confirmed,

@@ -213,7 +213,9 @@ fn find_moment(
     console: &mut Console<'_, '_>,
 ) -> Result<Moment, CliError> {
     let (trace, verdict) = check.subject.run_and_judge(schedule);
-    if saved.digest.is_some_and(|digest| digest != trace.digest) && !saved.migration().predates_corrections {
+    if saved.digest.is_some_and(|digest| digest != trace.digest)
+        && !saved.migration().predates_corrections
+    {
         console.warn(&["the run has another trace than when it was saved".to_owned()]);
     }
     let end = trace.ended.time;

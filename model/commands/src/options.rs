@@ -44,8 +44,8 @@ impl Target {
     ) -> Target {
         let mut target = Target(self.0.clone());
         let settings = &mut target.0.settings;
-        settings.set_replay_command(replay);
-        settings.page = None;
+        settings.invocation.command = Some(replay.clone());
+        settings.invocation.page = None;
         settings.stop = stop.clone();
         presentation.apply_to(settings);
         target
@@ -60,7 +60,7 @@ impl Target {
         runs: &ReplayRuns,
     ) -> Target {
         let mut target = self.for_command(replay, presentation, stop);
-        target.0.settings.replay_runs = runs.clone();
+        target.0.settings.invocation.replay_runs = runs.clone();
         target
     }
 
@@ -104,7 +104,7 @@ impl Target {
     pub(crate) fn with_cases(mut self, cases: Option<u64>, seed: Option<u64>) -> Target {
         let settings = &mut self.0.settings;
         settings.effort.cases = cases.unwrap_or(settings.effort.cases);
-        settings.has_chosen_cases |= cases.is_some();
+        settings.invocation.has_chosen_cases |= cases.is_some();
         settings.seed = seed.map(Seed).or(settings.seed);
         self
     }
@@ -130,7 +130,7 @@ impl Target {
 
     /// With a folder for failures, the results of costly runs are kept too.
     pub(crate) fn saving_in(mut self, folder: Option<PathBuf>) -> Target {
-        self.0.settings.has_cache = folder.is_some();
+        self.0.settings.invocation.has_cache = folder.is_some();
         self.0.settings.save = folder;
         self
     }

@@ -181,11 +181,11 @@ fn find_targets<'a>(
 
 fn with_options(mut target: Target, args: &args::Replay) -> Target {
     let settings = &mut target.0.settings;
-    settings.page = args.html.file().map(Path::to_owned);
-    settings.skips_reruns = !args.explain;
+    settings.invocation.page = args.html.file().map(Path::to_owned);
+    settings.invocation.skips_reruns = !args.explain;
     // A comparison needs the same steps on both targets.
     settings.tries_neighbours &= !args.no_neighbours && args.against.is_none();
-    target.0.subject.records_measures |= args.measure
+    target.0.subject.recorded.records_measures |= args.measure
         || args.openmetrics.is_some()
         || args.limits.within.iter().any(|limit| limit.metric == Metric::Availability);
     target.with_limits(&args.limits)

@@ -33,9 +33,10 @@ impl Presentation {
     }
 
     pub(crate) fn apply_to(self, settings: &mut Settings) {
-        settings.has_run_folder = self.has_run_folder;
-        settings.columns = self.columns;
-        settings.format_history = Some(|history| Some(registers_as_json_lines(history)?.0));
+        settings.invocation.has_run_folder = self.has_run_folder;
+        settings.invocation.columns = self.columns;
+        settings.invocation.format_history =
+            Some(|history| Some(registers_as_json_lines(history)?.0));
     }
 }
 

@@ -28,13 +28,13 @@ pub(crate) fn shrink(
     let command = input.replay_command(&args.schedule, &args.similar.limits, program);
     let (output, stop) = ((&command, Presentation::default()), cli.stop_flag());
     let Target(mut check) = entry.target.for_similar(&args.similar, entry.is_system, output, &stop);
-    check.settings.has_cache = true;
+    check.settings.invocation.has_cache = true;
     let limit = args.refresh.then_some(check.settings.effort.cases);
     let visible = console.is_terminal() && args.refresh;
     let bar = ProgressBar::new(visible, &entry.name, limit, None);
     let bar = if entry.is_system { bar.with_lines("similar") } else { bar };
     let progress = &mut |done| bar.set_count(done);
-    let result = check.shrink_with_entries(&input.saved, args.refresh, progress);
+    let result = check.shrink_saved(&input.saved, args.refresh, progress);
     bar.finish();
     let (smaller, entries) = match result {
         Ok(Some(smaller)) => smaller,

@@ -232,10 +232,11 @@ impl Target {
         }
         let Target(mut check) = self;
         check.settings.show_reruns();
-        let measures = check.subject.records_measures || is_experiment(&schedule);
+        let measures = check.subject.recorded.records_measures || is_experiment(&schedule);
         // Only a measured run records when its faults end.
-        check.subject.records_measures = measures || exports.perfetto;
-        let (runs, subject) = (check.settings.replay_runs.clone(), check.subject.clone());
+        check.subject.recorded.records_measures = measures || exports.perfetto;
+        let (runs, subject) =
+            (check.settings.invocation.replay_runs.clone(), check.subject.clone());
         let (checked, trace, replayed) = check.run_file(saved, &schedule, file)?;
         let neighbour = checked
             .neighbours()
@@ -263,7 +264,7 @@ impl Target {
 
     /// Runs a scenario as it is written.
     pub(crate) fn run_scenario(self, name: &str, text: &str) -> Result<ScenarioResult, Error> {
-        let runs = self.0.settings.replay_runs.clone();
+        let runs = self.0.settings.invocation.replay_runs.clone();
         let mut result = self.0.run_scenario(name, text)?;
         let line = runs_line(&result.checked, &runs);
         result.checked.report.truncate(result.checked.report.trim_end().len());

@@ -38,7 +38,7 @@ impl<'a> Task<'a> {
         let is_count =
             |limit: &MetricLimit| matches!(limit.metric, Metric::Gauge(_) | Metric::LostWrites);
         if self.measures
-            || subject.records_measures
+            || subject.recorded.records_measures
             || !self.limits.iter().all(is_count)
             || schedule.is_some_and(|schedule| is_experiment(&schedule))
         {
@@ -86,7 +86,7 @@ impl Entry {
         let mut trial =
             task.search.map_or_else(|| check.clone(), |search| search.search(self, target).0);
         // The options of a search say whether it has one.
-        trial.settings.has_cache |= task.search.is_none();
+        trial.settings.invocation.has_cache |= task.search.is_none();
         if self.is_system {
             console.print_note(&format!("{}: starting", self.name));
             trial.settings.show_reruns();

@@ -46,7 +46,7 @@ pub fn follow_paths<N: Node>(mut check: Check<N>, bounds: Bounds) -> Check<N> {
     if !subject.property_names().contains(&name) {
         subject.add_for_clients(Arc::new(refines));
     }
-    subject.coverage = Some(Arc::new(RaftCoverage));
+    subject.recorded.coverage = Some(Arc::new(RaftCoverage));
     subject.source = Some(Arc::new(RaftPaths(bounds)));
     check
 }

@@ -88,7 +88,7 @@ pub fn check<N: Node>(boot: impl Fn(&mut Io<N>) -> N + Send + Sync + 'static) ->
     let mut subject = Subject::new(OperationSet::of::<N::Spec>(), Arc::new(runner));
     subject.boot = Some(boot);
     if let Some(sentence) = <N::Spec as schism_history::Spec>::untested_states() {
-        subject.unchecked.leave_out(Topic::Property, "initial states", sentence);
+        subject.promises.unchecked.leave_out(Topic::Property, "initial states", sentence);
     }
     Check { subject, settings: Settings::from_environment() }
 }
@@ -98,7 +98,7 @@ pub fn check_on<N: Node>(runner: impl Runner<N> + 'static) -> Check<N> {
     let capabilities = runner.capabilities();
     let mut subject = Subject::new(OperationSet::of::<N::Spec>(), Arc::new(runner));
     subject.runner = Some(subject.own_runner.clone());
-    subject.deterministic = capabilities.repeats;
+    subject.promises.deterministic = capabilities.repeats;
     let mut settings = Settings::from_environment();
     settings.suggest_cases(Policy::of(&capabilities).default_cases());
     Check { subject, settings }
@@ -222,7 +222,11 @@ impl<N: Node> Check<N> {
         if !EventuallyConsistent::knows_writes_of::<N::Spec>() {
             let sentence = "whether the replicas agree on a right value, since `eventual` does not \
                             know how these writes merge";
-            self.subject.unchecked.leave_out(Topic::Property, "merged values", sentence.to_owned());
+            self.subject.promises.unchecked.leave_out(
+                Topic::Property,
+                "merged values",
+                sentence.to_owned(),
+            );
         }
         self.promise(Arc::new(EventuallyConsistent::default()))
     }
@@ -247,7 +251,7 @@ impl<N: Node> Check<N> {
     /// Choose a time of at least ten election timeouts: `Availability::majority_within(Duration::from_secs(5))`.
     #[doc(alias("liveness", "progress"))]
     pub fn availability(mut self, claim: Availability) -> Check<N> {
-        self.subject.availability = Some(claim);
+        self.subject.promises.availability = Some(claim);
         self
     }
 
@@ -315,7 +319,7 @@ impl<N: Node> Check<N> {
 
     /// Adds a custom property.
     pub fn property(mut self, property: impl Property<N> + 'static) -> Check<N> {
-        self.subject.checks_answers = true;
+        self.subject.promises.checks_answers = true;
         self.node_property(property)
     }
 
@@ -342,7 +346,7 @@ impl<N: Node> Check<N> {
     /// Lets the check pass although its nodes bypass the simulator in this way, as with a real clock that only feeds a
     /// metric: `.allow_escape(Escape::Clock)`. Otherwise such a check is inconclusive. Each pass names the escape.
     pub fn allow_escape(mut self, escape: Escape) -> Check<N> {
-        self.subject.unchecked.allow_escape(escape);
+        self.subject.promises.unchecked.allow_escape(escape);
         self
     }
 
@@ -351,14 +355,14 @@ impl<N: Node> Check<N> {
     /// still a failure, but the report says in how many of 20 runs of the same schedule it was
     /// seen, and does not claim that the schedule is minimal.
     pub fn nondeterministic(mut self) -> Check<N> {
-        self.subject.deterministic = false;
+        self.subject.promises.deterministic = false;
         self
     }
 
     /// Runs the schedules on a system outside of the simulator. The check's own nodes are then never
     /// started; [`check_on`] needs none.
     pub fn run_on(mut self, runner: impl Runner<N> + 'static) -> Check<N> {
-        self.subject.deterministic &= runner.capabilities().repeats;
+        self.subject.promises.deterministic &= runner.capabilities().repeats;
         self.subject.runner = Some(Arc::new(runner));
         self
     }
@@ -405,28 +409,14 @@ impl<N: Node> Check<N> {
     /// and the time to recover after each kind of fault, all in virtual time. The report of a
     /// passing check shows them.
     pub fn measure(mut self) -> Check<N> {
-        self.subject.records_measures = true;
+        self.subject.recorded.records_measures = true;
         self
     }
 
     /// Counts the transitions of a protocol's model that the runs take. The nodes must report each
     /// message that they send and handle; see [`Io::wants_detailed_facts`].
     pub fn covers(mut self, model: impl CoverageModel + 'static) -> Check<N> {
-        self.subject.coverage = Some(Arc::new(model));
-        self
-    }
-
-    /// Has no effect.
-    #[deprecated = "every search already injects faults at rare events"]
-    pub fn guided(mut self) -> Check<N> {
-        self.subject.guided = true;
-        self
-    }
-
-    /// Has no effect.
-    #[deprecated = "every search already injects faults at rare events"]
-    pub fn guided_by(mut self, model: impl CoverageModel + 'static) -> Check<N> {
-        self.subject.guide = Some(Arc::new(model));
+        self.subject.recorded.coverage = Some(Arc::new(model));
         self
     }
 
@@ -471,14 +461,14 @@ impl<N: Node> Check<N> {
     /// Number of operations in a case. By default 4 to 50, and three times as many in one case out
     /// of eight.
     pub fn operations(mut self, operations: RangeInclusive<u32>) -> Check<N> {
-        self.subject.usual_sizes.operations = None;
+        self.subject.defaults.usual_sizes.operations = None;
         self.shape(|shape| (shape.operations, shape.long) = (operations, false))
     }
 
     /// Number of faults in a case. By default 1 or 2 in some cases, 1 to 10 in others, and up to 40
     /// in about half of them; three times as many in one case out of eight.
     pub fn faults(mut self, faults: RangeInclusive<u32>) -> Check<N> {
-        self.subject.usual_sizes.faults = None;
+        self.subject.defaults.usual_sizes.faults = None;
         self.shape(|shape| (shape.faults, shape.long) = (faults, false))
     }
 
@@ -486,7 +476,8 @@ impl<N: Node> Check<N> {
     #[doc(hidden)]
     pub fn with_usual_sizes(self, [operations, faults]: [RangeInclusive<u32>; 2]) -> Check<N> {
         let mut check = self.operations(operations.clone()).faults(faults.clone());
-        check.subject.usual_sizes = Limits { operations: Some(operations), faults: Some(faults) };
+        check.subject.defaults.usual_sizes =
+            Limits { operations: Some(operations), faults: Some(faults) };
         check
     }
 
@@ -507,7 +498,7 @@ impl<N: Node> Check<N> {
                 schism_history::Error::new("the longest timeout is too long: at most 1 hour");
             self.subject.invalid_setting.get_or_insert(error);
         }
-        self.subject.longest_timeout = Some(time);
+        self.subject.promises.longest_timeout = Some(time);
         self
     }
 
@@ -515,14 +506,14 @@ impl<N: Node> Check<N> {
     /// of the nodes.
     #[doc(hidden)]
     pub fn with_default_settle(mut self, settle: Duration) -> Check<N> {
-        self.subject.default_settle = Some(settle);
+        self.subject.defaults.default_settle = Some(settle);
         self.shape(|shape| shape.timing.settle = settle)
     }
 
     /// Takes the time to settle as the user's choice, even if it equals a default.
     #[doc(hidden)]
     pub fn with_chosen_settle(mut self) -> Check<N> {
-        self.subject.default_settle = None;
+        self.subject.defaults.default_settle = None;
         self
     }
 

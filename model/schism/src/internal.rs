@@ -22,3 +22,4 @@ pub use crate::engine::subject::inspect::{SourceFiles, Sources};
 pub use crate::engine::subject::runner::{External, Runner};
 pub use crate::engine::subject::watched_system::{ProgramTraits, WatchedCode, Watcher};
 pub use crate::engine::subject::{ScheduleSource, Subject};
+pub use schism_report::explain::SuggestedCommand;

@@ -61,8 +61,8 @@ impl HostFaults {
     pub(crate) fn begin_event<N: Node>(&mut self, io: &Io<N>) -> Option<Input> {
         self.conditions.memory = self.memory.bytes(io.monotonic_now().since(Time::ZERO));
         self.conditions.moves.clone_from(&io.host.moves);
-        self.conditions.has_nagle = io.host.has_nagle;
-        self.conditions.interleaves_calls = io.host.interleaves_calls;
+        self.conditions.has_nagle = io.host.wake_up.has_nagle;
+        self.conditions.interleaves_calls = io.host.wake_up.interleaves_calls;
         (self.conditions != self.sent).then(|| {
             self.sent = self.conditions.clone();
             Input::Conditions(self.sent.clone())
@@ -78,6 +78,7 @@ impl HostFaults {
             (hits.reset, HostFault::ResetConnections),
         ];
         io.host
+            .event
             .hits
             .extend(faults.into_iter().filter_map(|(is_hit, fault)| is_hit.then_some(fault)));
         if hits.limit {

@@ -71,7 +71,8 @@ pub trait Program<N: Node> {
     /// Handles a defect other than a crash that ends the node. By default, the run ends with it.
     fn report(&mut self, defect: Defect, io: &mut Io<N>) {
         let message = defect.describe(io.id());
-        io.host.violation = Some(Box::new(defect.violation(io.id(), io.now(), message.clone())));
+        io.host.event.violation =
+            Some(Box::new(defect.violation(io.id(), io.now(), message.clone())));
         panic_any(RemotePanic { message, location: defect.place })
     }
 
@@ -84,7 +85,7 @@ pub trait Program<N: Node> {
     /// No disk error and no limit explains it. By default, it is a warning.
     fn note_error_exit(&mut self, exit: ErrorExit, io: &mut Io<N>) {
         let warning = error_exit_warning(&exit, io.id());
-        io.host.warnings.extend(warning);
+        io.host.event.warnings.extend(warning);
     }
 
     /// Handles a panic, or an end that no fault excuses, with the crash behind it. By default, the run ends with it.
@@ -269,7 +270,7 @@ impl NodeMachine {
             disk.fill(&boot.files, io);
         }
         io.host.is_simulated = true;
-        io.host.address = Some(address_of(id.0 as u8));
+        io.host.facts.address = Some(address_of(id.0 as u8));
         boot.environment.insert(0, (FACTS_VARIABLE.to_owned(), FACT_FILE.to_owned()));
         let nodes = 1..=io.peers().len() as u8 + 1;
         let mut usual: Vec<(String, u8)> = nodes.map(|node| (format!("n{node}"), node)).collect();
@@ -377,7 +378,9 @@ impl NodeMachine {
         let inputs: Vec<Input> = deferred_until
             .map(|_| Input::DeferThreads)
             .into_iter()
-            .chain(std::mem::take(&mut io.host.was_stopped).then_some(Input::InterruptByStop))
+            .chain(
+                std::mem::take(&mut io.host.wake_up.was_stopped).then_some(Input::InterruptByStop),
+            )
             .chain(self.disk.begin_event(io).map(Input::Files))
             .chain(program.volume_changes(self.id))
             .chain(self.faults.begin_event(io))
@@ -448,7 +451,7 @@ impl NodeMachine {
         let is_excused = excuse.is_some();
         let may_crash = is_excused || self.faults.excuses_exit(io.monotonic_now());
         let is_expected = may_crash || io.host.survives_task_panics || self.is_shutting_down();
-        io.host.warnings.extend(exceptions.into_iter().map(|it| match is_expected {
+        io.host.event.warnings.extend(exceptions.into_iter().map(|it| match is_expected {
             true => it.with_weight(Weight::Harmless),
             false => crate::exceptions::weigh_exception(it, printer),
         }));
@@ -464,16 +467,16 @@ impl NodeMachine {
         excuse.filter(|_| stops).into_iter().for_each(|step| io.disk().stop_after_error(step));
         if stops {
             // The end of the process is judged instead.
-            io.host.warnings.retain(|warning| warning.kind != WarningKind::Exception);
+            io.host.event.warnings.retain(|warning| warning.kind != WarningKind::Exception);
         }
         match failure {
             Some(_) if step.ending.is_some() && self.faults.excuses_exit(io.monotonic_now()) => {
-                io.host.is_exhausted = true;
+                io.host.event.is_exhausted = true;
             }
             Some(failure) if !is_excused => match restart_after {
                 Some(restart_after) if failure.location == Panic::EXIT => {
                     let exit = SupervisedExit { restart_after, description: failure.message };
-                    io.host.supervised_exit = Some(Box::new(exit));
+                    io.host.event.supervised_exit = Some(Box::new(exit));
                 }
                 _ => program.fail(failure, crash, io),
             },
@@ -561,7 +564,7 @@ Output::Facts(bytes) => {
             }
             (Timer::Kill, _) => {
                 log("WARN the grace period of the shutdown has passed, so the process is killed");
-                io.host.warnings.extend(self.forced_stop());
+                io.host.event.warnings.extend(self.forced_stop());
                 self.stage = Stage::Ended;
             }
         }

@@ -14,7 +14,7 @@ pub(crate) fn note_sightings<N: Node>(
     reached: Vec<u32>,
     io: &mut Io<N>,
 ) {
-    io.host.calls += u64::from(step.calls);
+    io.host.event.calls += u64::from(step.calls);
     let nodes = io.peers().len() + 1;
     let seen = step.outputs.iter().filter_map(|output| match output {
         Output::Log(line) => Some(Seen::Log(kind_of_line(line).into())),
@@ -26,16 +26,16 @@ pub(crate) fn note_sightings<N: Node>(
         }
         _ => None,
     });
-    let first = io.host.seen.len();
-    io.host.seen.extend(seen);
+    let first = io.host.event.seen.len();
+    io.host.event.seen.extend(seen);
     if !has_input {
         let writes = step.outputs.iter().any(|output| matches!(output, Output::File(_)));
-        let reaction = match io.host.seen.get(first) {
+        let reaction = match io.host.event.seen.get(first) {
             Some(Seen::Log(kind)) => Some(*kind),
             Some(Seen::Message(class, _)) => Some(u64::from(*class)),
             _ => writes.then_some(0),
         };
-        io.host.seen.extend(reaction.map(|it| Seen::Timer(Seed(it).fork(writes.into()).0)));
+        io.host.event.seen.extend(reaction.map(|it| Seen::Timer(Seed(it).fork(writes.into()).0)));
     }
-    io.host.seen.extend(reached.into_iter().map(Seen::Code));
+    io.host.event.seen.extend(reached.into_iter().map(Seen::Code));
 }

@@ -24,7 +24,7 @@ pub(crate) struct WakeUp {
 impl WakeUp {
     /// The input that lets the kernel of a paused node acknowledge what it has received.
     pub(crate) fn acknowledgement<N: Node>(io: &Io<N>) -> Option<Input> {
-        (io.host.is_paused && io.host.kernel.has(KernelBehaviour::QuickAcknowledgements))
+        (io.host.wake_up.is_paused && io.host.kernel.has(KernelBehaviour::QuickAcknowledgements))
             .then_some(Input::Acknowledge)
     }
 
@@ -41,10 +41,10 @@ impl WakeUp {
             _ => (false, false),
         };
         self.inputs += u32::from(has_data);
-        let delay = io.host.late_wake.map(|(_, by)| by.as_nanos() as Nanoseconds);
+        let delay = io.host.wake_up.late_wake.map(|(_, by)| by.as_nanos() as Nanoseconds);
         let until = delay.and_then(|by| self.late_until.or(is_arrival.then_some(now + by)));
         self.late_until = until.filter(|until| now < *until);
-        let has_more = std::mem::take(&mut io.host.defers_threads);
+        let has_more = std::mem::take(&mut io.host.wake_up.defers_threads);
         let next = self.late_until.map(|until| until.min(now + TCP_TIMER_INTERVAL));
         let due = next.or(has_more.then_some(now + MICROSECOND));
         self.is_pending = due.is_some();

@@ -388,8 +388,8 @@ impl Exchange {
         caveats: Vec<String>,
     ) {
         trace.remarks.programs = Some(ProgramRemarks::new(label_json, caveats));
-        trace.remarks.errors = std::mem::take(&mut self.errors);
-        trace.remarks.exchanges = self.quoted.take().into_iter().flatten().collect();
+        trace.remarks.clients.errors = std::mem::take(&mut self.errors);
+        trace.remarks.clients.exchanges = self.quoted.take().into_iter().flatten().collect();
         if let Some(node) = self.dialect.zero {
             trace.remarks.notes.push(("names", format!("{node} is called n0 in messages")));
         }

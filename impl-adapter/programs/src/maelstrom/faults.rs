@@ -126,7 +126,7 @@ impl Backend for MaelstromCluster {
 
 impl HealedCluster<<Self as Backend>::Node> for MaelstromCluster {
     fn rules(&self) -> Rules {
-        Rules::new(self.state.timing.settle, &self.state.claim)
+        Rules::new(self.state.timing.settle, self.state.idle)
     }
 
     fn record_so_far(&self) -> &schism::Trace<<Self as Backend>::Node> {

@@ -154,7 +154,7 @@ pub(super) fn build_check<W: Workload>(
     new.subject.set_sources(CommandFiles(Box::new(find_files)));
     // A run under load is the whole test, as in Maelstrom.
     let mut new = add_properties(if has_load { new.cases(1) } else { new });
-    (new.subject.shape, new.subject.records_measures) = (shape, has_load);
+    (new.subject.shape, new.subject.recorded.records_measures) = (shape, has_load);
     new.subject.add_for_clients(Arc::new(FollowsProtocol));
     if let Some(share) = availability {
         new.subject.add(Arc::new(Availability(share)));

@@ -260,7 +260,7 @@ impl SimulatedCluster<'_, '_, '_> {
 
 impl HealedCluster<SimulatedNode> for SimulatedCluster<'_, '_, '_> {
     fn rules(&self) -> Rules {
-        Rules::new(self.exchange().timing.settle, &self.run.schedule().claim)
+        Rules::new(self.exchange().timing.settle, self.run.schedule().header.idle)
     }
 
     fn record_so_far(&self) -> &Trace<SimulatedNode> {

@@ -194,8 +194,8 @@ impl AbnormalEnds {
     /// Adds the ends to the record of the run. `names` returns the name of a node, and that of its role.
     pub(crate) fn record(&self, names: impl Fn(NodeId) -> [String; 2], remarks: &mut Remarks) {
         remarks.warnings.extend_from_slice(&self.warnings);
-        remarks.suspicions.extend_from_slice(&self.suspicions);
-        remarks.end_messages.extend(self.messages.iter().cloned());
+        remarks.symptoms.suspicions.extend_from_slice(&self.suspicions);
+        remarks.processes.end_messages.extend(self.messages.iter().cloned());
         for ((node, kind), (question, text)) in &self.doubts {
             let [name, role] = names(*node);
             let (key, sentence) = (format!("{kind} {role}"), format!("{question}: {name} {text}"));

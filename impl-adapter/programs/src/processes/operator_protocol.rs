@@ -410,10 +410,10 @@ impl Findings {
             operations: found.operations,
         };
         let violation = trace.remarks.violation.clone().map(convert);
-        let unconverged = trace.remarks.unconverged.clone().map(convert);
+        let unconverged = trace.remarks.ending.unconverged.clone().map(convert);
         let digests = trace.data_digests.iter().map(|it| (it.node.0, it.text.clone())).collect();
         let doubts = trace.remarks.doubts.clone();
-        let unreadable_answers = trace.remarks.unreadable_answers.clone();
+        let unreadable_answers = trace.remarks.clients.unreadable_answers.clone();
         let detections = trace.remarks.account.of(Topic::Detection);
         let detections = detections
             .map(|(name, it)| (name.to_owned(), it.note.clone().filter(|_| it.completed == 0)));
@@ -421,9 +421,9 @@ impl Findings {
             end,
             violation,
             unconverged,
-            check_error: trace.remarks.check_error.clone(),
-            has_uncompared_answers: trace.remarks.has_uncompared_answers,
-            repeated_reads: trace.remarks.repeated_reads.clone(),
+            check_error: trace.remarks.ending.check_error.clone(),
+            has_uncompared_answers: trace.remarks.ending.has_uncompared_answers,
+            repeated_reads: trace.remarks.ending.repeated_reads.clone(),
             doubts,
             unreadable_answers,
             digests,
@@ -436,7 +436,7 @@ impl Findings {
     /// Adds all but the backups to the simulator's record, and returns the end of the run.
     pub(super) fn add_to<N: Node>(&self, trace: &mut Trace<N>) -> End {
         trace.remarks.doubts.extend_from_slice(&self.doubts);
-        trace.remarks.unreadable_answers.extend_from_slice(&self.unreadable_answers);
+        trace.remarks.clients.unreadable_answers.extend_from_slice(&self.unreadable_answers);
         for (name, lack) in &self.detections {
             trace.remarks.account.count_detection(
                 name,
@@ -460,10 +460,10 @@ impl Findings {
             }
         };
         trace.remarks.violation = self.violation.as_ref().map(convert);
-        trace.remarks.unconverged = self.unconverged.as_ref().map(convert);
-        trace.remarks.check_error.clone_from(&self.check_error);
-        trace.remarks.has_uncompared_answers = self.has_uncompared_answers;
-        trace.remarks.repeated_reads.clone_from(&self.repeated_reads);
+        trace.remarks.ending.unconverged = self.unconverged.as_ref().map(convert);
+        trace.remarks.ending.check_error.clone_from(&self.check_error);
+        trace.remarks.ending.has_uncompared_answers = self.has_uncompared_answers;
+        trace.remarks.ending.repeated_reads.clone_from(&self.repeated_reads);
         match self.end {
             Conclusion::Settled { node, unanswered_read } => End::Settled {
                 node: NodeId(node),

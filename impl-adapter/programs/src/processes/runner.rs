@@ -362,7 +362,7 @@ impl ClusterFactory for ProcessFactory {
         }
         self.system.verify_action_steps(schedule)?;
         self.system.verify_parts_of_steps(schedule)?;
-        self.system.verify_settings(schedule.settings())?;
+        self.system.verify_settings(&schedule.header.settings)?;
         self.system.verify_expectations(schedule)
     }
 
@@ -370,7 +370,7 @@ impl ClusterFactory for ProcessFactory {
         if let Some(reason) = self.system.real_time_obstacle() {
             return Err(std::io::Error::other(reason));
         }
-        let system = match schedule.settings() {
+        let system = match &schedule.header.settings[..] {
             [] => Arc::clone(&self.system),
             settings => Topology::from_source(&self.system.source.with_settings(settings))
                 .map_err(|error| std::io::Error::other(error.to_string()))?

@@ -343,7 +343,7 @@ impl SimulatedSystem for SimulatedProcesses {
     fn validate_schedule(&self, schedule: &Schedule<AnyOp>) -> Result<(), Error> {
         self.system.verify_size(schedule.nodes)?;
         self.system.verify_expectations(schedule)?;
-        self.system.verify_settings(schedule.settings())?;
+        self.system.verify_settings(&schedule.header.settings)?;
         self.system.verify_action_steps(schedule)?;
         self.system.verify_parts_of_steps(schedule)?;
         for step in &schedule.steps {

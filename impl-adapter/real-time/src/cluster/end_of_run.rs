@@ -18,7 +18,7 @@ impl<N: Node<Message: Wire>, T: Transport> HealedCluster<N> for LiveCluster<N, T
         Rules {
             allows_stale_reads: !self.check.subject.lag_tolerant_properties().is_empty(),
             follows_logs: true,
-            ..Rules::new(self.state.timing.settle, &self.state.claim)
+            ..Rules::new(self.state.timing.settle, self.state.idle)
         }
     }
 

@@ -83,7 +83,7 @@ async fn conclude(backend: &mut impl Backend, end: End) {
         return backend.state_mut().recorder.end(end);
     };
     // The node that is not ready may be the cause.
-    backend.state_mut().recorder.trace.remarks.unconverged = None;
+    backend.state_mut().recorder.trace.remarks.ending.unconverged = None;
     let state = backend.state();
     let exits = state.node(node).late_exits;
     let late = match exits {

@@ -152,6 +152,8 @@ pub struct ClusterState<N: Node> {
     /// transports of hosted nodes directly.
     pub observed_faults: BTreeMap<(NodeId, NodeId), bool>,
     pub claim: Nemesis,
+    /// The word `idle` of the schedule.
+    pub idle: Option<std::time::Duration>,
     pub timing: Timing,
     pub recorder: RunRecorder<N>,
     pub(crate) timeline: TimelineRecorder,
@@ -180,6 +182,7 @@ impl<N: Node> ClusterState<N> {
             lasting_faults: Vec::new(),
             observed_faults: BTreeMap::new(),
             claim: schedule.claim.clone(),
+            idle: schedule.header.idle,
             timing: schedule.timing,
             recorder: RunRecorder::default(),
             timeline: TimelineRecorder::default(),
@@ -369,7 +372,7 @@ impl<N: Node> ClusterState<N> {
     pub fn record_check_error(&mut self, error: Option<String>) {
         let remarks = &mut self.recorder.trace.remarks;
         if remarks.violation.is_none() {
-            remarks.check_error = error;
+            remarks.ending.check_error = error;
         }
     }
 
@@ -437,7 +440,7 @@ impl<N: Node> ClusterState<N> {
             }
             _ => None,
         });
-        trace.remarks.last_activity = schism_recording::trace::LastActivity {
+        trace.remarks.ending.last_activity = schism_recording::trace::LastActivity {
             leaders: trace.roles.contains(&"leader").then_some(leaders),
             output: output.collect(),
             healed_for: ended.time.since(self.quiesced_at.unwrap_or(ended.time)),

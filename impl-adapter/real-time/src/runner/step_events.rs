@@ -28,7 +28,7 @@ impl StepEvents {
         let steps = (0..schedule.steps.len()).filter(awaits_election);
         StepEvents {
             open_requests: Vec::new(),
-            life_changes: cluster.recorder.trace.remarks.life_changes.len(),
+            life_changes: cluster.recorder.trace.remarks.processes.life_changes.len(),
             leaders: steps.map(|step| (step, leaders(cluster, schedule, step))).collect(),
         }
     }
@@ -55,7 +55,7 @@ impl StepEvents {
             plan.operation_answered(step, matches!(outcome, Outcome::Ok(_)), completed.time);
             false
         });
-        let changes = &trace.remarks.life_changes[self.life_changes..];
+        let changes = &trace.remarks.processes.life_changes[self.life_changes..];
         self.life_changes += changes.len();
         for change in changes.iter().filter(|change| change.down.is_some()) {
             plan.node_went_down(change.node, change.at.time);

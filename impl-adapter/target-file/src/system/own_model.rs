@@ -107,7 +107,7 @@ impl Topology {
         if self.load.operations.is_some()
             && trace.steps.is_empty()
             && matches!(trace.end, End::Unsettled { .. })
-            && let Some((index, error)) = trace.remarks.errors.last()
+            && let Some((index, error)) = trace.remarks.clients.errors.last()
         {
             let op = &trace.history.operations[*index].op;
             let reason =

@@ -32,7 +32,7 @@ impl Topology {
             services: self.services(),
             ..given
         });
-        for warning in remarks.warnings.iter_mut().chain(&mut remarks.suspicions) {
+        for warning in remarks.warnings.iter_mut().chain(&mut remarks.symptoms.suspicions) {
             warning.node_name = self.name_of(warning.node);
         }
     }

@@ -76,7 +76,8 @@ fn replay<N: Node>(mut check: Check<N>, schedule: &str) -> CheckReport {
 
 fn hunt<N: Node>(check: Check<N>, cases: u64) -> CheckReport {
     let mut check = check.cases(cases).seed(1);
-    (check.settings.save, check.settings.corpus, check.settings.page) = (None, None, None);
+    (check.settings.save, check.settings.corpus, check.settings.invocation.page) =
+        (None, None, None);
     let mut result = check.try_run(&mut |_| {}).unwrap();
     // Undo the wrapping of lines.
     result.report = result.report.split_whitespace().collect::<Vec<_>>().join(" ");

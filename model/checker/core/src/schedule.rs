@@ -54,8 +54,21 @@ pub struct Schedule<Op> {
     pub claim: Nemesis,
     /// Latencies and timeouts.
     pub timing: Timing,
+    /// The optional words of the header.
+    pub header: Header,
     /// The steps, in order.
     pub steps: Vec<Step<Op>>,
+}
+
+/// The words of a schedule's header that most schedules lack.
+#[derive(Clone, Default, PartialEq, Eq, Hash, Debug)]
+pub struct Header {
+    /// The word `version`: the timing of the simulator. `None` means the latest.
+    pub version: Option<KernelVersion>,
+    /// The values for the settings of a target file, by their names. The others keep their first values.
+    pub settings: Vec<(String, String)>,
+    /// How long the cluster gets no requests after its final reads, so that late failures can show.
+    pub idle: Option<Duration>,
 }
 
 /// Random faults on single messages. Each message is hit with probability `rate`, derived from the
@@ -223,6 +236,7 @@ impl<Op> Schedule<Op> {
             noise: None,
             claim: Nemesis::new(),
             timing: Timing::DEFAULT,
+            header: Header::default(),
             steps: Vec::new(),
         }
     }
@@ -231,38 +245,13 @@ impl<Op> Schedule<Op> {
     #[doc(hidden)]
     #[must_use]
     pub fn kernel(&self) -> KernelVersion {
-        self.claim.kernel.unwrap_or_default()
+        self.header.version.unwrap_or_default()
     }
 
     /// See [`Schedule::kernel`]. The header then names the version, unless it is the latest.
     #[doc(hidden)]
     pub fn set_kernel(&mut self, version: KernelVersion) {
-        self.claim.kernel = Some(version).filter(|version| *version != KernelVersion::LATEST);
-    }
-
-    /// How long the cluster gets no requests after its final reads, so that late failures can show. This is the word
-    /// `idle` of the header.
-    #[must_use]
-    pub const fn idle(&self) -> Option<Duration> {
-        self.claim.idle
-    }
-
-    /// See [`Schedule::idle`].
-    pub const fn set_idle(&mut self, time: Option<Duration>) {
-        self.claim.idle = time;
-    }
-
-    /// The values for the settings of a target file, by their names. The others keep their first values.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn settings(&self) -> &[(String, String)] {
-        &self.claim.settings
-    }
-
-    /// See [`Schedule::settings`].
-    #[doc(hidden)]
-    pub fn set_settings(&mut self, settings: Vec<(String, String)>) {
-        self.claim.settings = settings;
+        self.header.version = Some(version).filter(|version| *version != KernelVersion::LATEST);
     }
 
     /// Gives the nodes the names of a target file. A step that has such a name then has the number of its node, and
@@ -308,7 +297,15 @@ impl<Op> Schedule<Op> {
             steps.push(Step { when: *when, action });
         }
         let Schedule { nodes, seed, noise, timing, .. } = *self;
-        Schedule { nodes, seed, noise, claim: self.claim.clone(), timing, steps }
+        Schedule {
+            nodes,
+            seed,
+            noise,
+            claim: self.claim.clone(),
+            timing,
+            header: self.header.clone(),
+            steps,
+        }
     }
 
     /// Whether any step is an expectation.
@@ -382,6 +379,7 @@ impl<Op: Clone> Schedule<Op> {
             noise: self.noise,
             claim: self.claim.clone(),
             timing: self.timing,
+            header: self.header.clone(),
             steps: Vec::new(),
         }
     }

@@ -25,7 +25,7 @@ const LEAK_CONFIRMATION: Duration = Duration::from_secs(60);
 
 /// Adds the warnings that the idle periods show, and notes which kinds they have checked.
 pub fn compare_idle_periods(remarks: &mut Remarks) {
-    let periods = std::mem::take(&mut remarks.idle.periods);
+    let periods = std::mem::take(&mut remarks.symptoms.idle.periods);
     compare_traffic(&periods, remarks);
     let outages = periods.chunk_by(|one, next| one.outage == next.outage);
     let outages: Vec<&[IdlePeriod]> = outages.filter(|it| !it[0].resources.is_empty()).collect();
@@ -61,7 +61,7 @@ fn compare_traffic(periods: &[IdlePeriod], remarks: &mut Remarks) {
     let late = &after.messages[after.messages.len() / 2..];
     if late.iter().all(|count| *count > limit) {
         if length(after) < TRAFFIC_CONFIRMATION {
-            remarks.suspected_warnings.insert(WarningKind::Traffic);
+            remarks.symptoms.suspected_warnings.insert(WarningKind::Traffic);
             return;
         }
         let text = format!(
@@ -74,7 +74,7 @@ fn compare_traffic(periods: &[IdlePeriod], remarks: &mut Remarks) {
         let warning = Warning::new(WarningKind::Traffic, after.busiest_node, "", text);
         remarks.warnings.push(warning.with_weight(Weight::Suspicion).at(after.until));
     }
-    remarks.checked_warnings.insert(WarningKind::Traffic);
+    remarks.symptoms.checked_warnings.insert(WarningKind::Traffic);
 }
 
 /// `repetitions` has the idle periods after each repetition of one fault.
@@ -97,8 +97,8 @@ fn compare_resources(repetitions: &[&[IdlePeriod]], remarks: &mut Remarks) {
     }
     for kind in WarningKind::ALL.iter().filter(|kind| kind.is_leak() && is_comparable(**kind)) {
         match growing.contains(kind) {
-            true => remarks.suspected_warnings.insert(*kind),
-            false => remarks.checked_warnings.insert(*kind),
+            true => remarks.symptoms.suspected_warnings.insert(*kind),
+            false => remarks.symptoms.checked_warnings.insert(*kind),
         };
     }
 }

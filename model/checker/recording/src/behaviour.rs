@@ -141,8 +141,6 @@ pub struct BehaviourTally {
     pub code: Option<CodeReach>,
     /// The same for each of their shared libraries under test.
     pub libraries: Vec<CodeReach>,
-    /// It is kept here because a released `Tally` can get no further field.
-    pub account: Account,
 }
 
 /// The cases that showed a behaviour.
@@ -169,7 +167,6 @@ impl BehaviourTally {
         if self.libraries.is_empty() {
             self.libraries.clone_from(&other.libraries);
         }
-        self.account.merge(&other.account);
         if self.sightings.is_empty() {
             self.sightings.clone_from(&other.sightings);
             return;
@@ -177,14 +174,6 @@ impl BehaviourTally {
         for (known, other) in self.sightings.iter_mut().zip(&other.sightings) {
             known.add(*other);
         }
-    }
-
-    /// Adds `first` to the numbers of all cases.
-    pub fn renumber(&mut self, first: u64) {
-        for seen in self.sightings.iter_mut().filter(|seen| seen.cases > 0) {
-            seen.first += first;
-        }
-        self.account.undecided_case.iter_mut().for_each(|case| case.number += first);
     }
 
     /// The number of cases that did something that no other case did.
@@ -239,7 +228,6 @@ mod tests {
         }
         assert_eq!(all.unique_cases(), 2);
         assert_eq!(all.unusual_cases(1), [1]);
-        all.renumber(10);
-        assert_eq!(all.unusual_cases(9), [11, 13, 10]);
+        assert_eq!(all.unusual_cases(9), [1, 3, 0]);
     }
 }

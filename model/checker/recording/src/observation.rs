@@ -97,14 +97,14 @@ impl<'a, N: Node> Observation<'a, N> {
 
     /// Each time that a node went down or started again, in the total order of the run.
     pub fn life_changes(&self) -> &'a [crate::trace::LifeChange] {
-        self.remarks.map_or(&[], |remarks| &remarks.life_changes)
+        self.remarks.map_or(&[], |remarks| &remarks.processes.life_changes)
     }
 
     /// Like [`History::superseded_reads`], and also for a node that did not get the repeated read, such as a former leader.
     #[doc(hidden)]
     pub fn superseded_reads(&self) -> Vec<bool> {
         let mut superseded = self.history.superseded_reads();
-        for index in self.remarks.iter().flat_map(|remarks| &remarks.repeated_reads) {
+        for index in self.remarks.iter().flat_map(|remarks| &remarks.ending.repeated_reads) {
             // A property may be asked about the beginning of a history.
             if let Some(is_superseded) = superseded.get_mut(*index) {
                 *is_superseded = true;

@@ -8,6 +8,7 @@ use crate::missed_claim::Miss;
 use crate::trace::{
     ASSERTION_PROPERTY, DataDigest, End, EventKind, OwnChecks, Remarks, TEST_PROPERTY, Trace,
 };
+use crate::trace::{ClientRemarks, EndingRemarks, ProcessRemarks, Symptoms};
 use schism_core::node::Node;
 use schism_core::secrets::{Secrets, without_digests};
 use schism_history::seed::Seed;
@@ -61,21 +62,28 @@ fn hide_in_event(kind: &mut EventKind, secrets: &Secrets) {
     }
 }
 
-/// The pattern names each field, so that nobody can add one without deciding whether it quotes programs.
+/// The patterns name each field, so that nobody can add one without deciding whether it quotes programs. Properties
+/// compare `fact_lines`, `groups` and `scrapes`. The other ignored fields have only numbers, names of threads and
+/// Schism's own words.
 fn hide_in_remarks(remarks: &mut Remarks, secrets: &Secrets) {
     #[rustfmt::skip]
     let Remarks {
-        errors, error_messages, unreadable_answers, doubts, violation, unconverged, notes, warnings, slowed_computation, logs,
-        unsettled, programs, exchanges, traffic, own_checks, account, last_activity, missed_claim, availability_notes,
-        check_error, end_messages, waiting_threads, suspicions,
-        // Properties compare these.
-        fact_lines: _, groups: _, scrapes: _,
-        // These have only numbers, names of threads and Schism's own words.
-        output_times: _, has_uncompared_answers: _, checked_warnings: _, suspected_warnings: _, idle: _, stalls: _,
-        thread_delays: _, split_writes: _, link_latency: _, exited: _, restarts: _, life_changes: _, sightings: _,
-        quiesced_at: _, failing_version: _, has_failed_set_up: _, injection_points: _,
-        evidence_without_faults: _, panic_function: _, repeated_reads: _, system_calls: _, fault_hits: _,
-        has_forgotten_data: _, flushes: _, has_unprinted_defect: _, workers: _,
+        doubts, violation, notes, warnings, logs, unsettled, programs, own_checks, account,
+        fact_lines: _, groups: _, stalls: _, link_latency: _, failing_version: _, has_failed_set_up: _, feedback: _,
+        clients: ClientRemarks {
+            errors, error_messages, unreadable_answers, exchanges, evidence_without_faults: _, flushes: _,
+        },
+        processes: ProcessRemarks {
+            end_messages, traffic, life_changes: _, exited: _, restarts: _, has_unprinted_defect: _, panic_function: _,
+            output_times: _, system_calls: _, thread_delays: _, split_writes: _, scrapes: _,
+        },
+        ending: EndingRemarks {
+            unconverged, check_error, last_activity, waiting_threads, missed_claim, availability_notes,
+            quiesced_at: _, has_forgotten_data: _, repeated_reads: _, has_uncompared_answers: _,
+        },
+        symptoms: Symptoms {
+            suspicions, slowed_computation, checked_warnings: _, suspected_warnings: _, workers: _, idle: _,
+        },
     } = remarks;
     let (mut quotes, mut sentences): (Vec<&mut String>, Vec<&mut String>) = Default::default();
     for (index, error) in errors {
@@ -223,13 +231,13 @@ mod tests {
         if let Some(secrets) = secrets {
             secrets.hide_in_message(&mut cause);
         }
-        remarks.unconverged =
+        remarks.ending.unconverged =
             Some(Violation { failure: exit.failure.clone().with_cause(&cause), ..exit });
         if let Some(secrets) = secrets {
             hide_in_remarks(&mut remarks, secrets);
         }
         let [test, exit] =
-            [remarks.violation, remarks.unconverged].map(|it| it.expect("it was set"));
+            [remarks.violation, remarks.ending.unconverged].map(|it| it.expect("it was set"));
         assert!(test.headline.starts_with("the test finally_test failed, after `"), "{test:?}");
         let named = test.failure.clone().with_detail(&remarks.own_checks.failed_tests[0]);
         [named, test.failure.with_cause(&test.headline), exit.failure]

@@ -165,7 +165,7 @@ fn split_name(text: &str) -> Option<(&str, &str)> {
 /// A line is neither a comment nor a sample.
 pub fn parse_scrape(text: &str) -> Result<Scrape, String> {
     let mut scrape = Scrape::new();
-    for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim)) {
+    for (number, line) in (1..).zip(schism_base::text::without_mark(text).lines().map(str::trim)) {
         if line.is_empty() || line.starts_with('#') {
             continue;
         }

@@ -81,115 +81,32 @@ pub struct Trace<N: Node> {
 #[derive(Clone, Default, Debug)]
 #[non_exhaustive]
 pub struct Remarks {
-    /// The errors that clients got, each with the index of its operation in the history.
-    pub errors: Vec<(usize, String)>,
-    /// The errors that have secrets, by the index of their operation. Their masks have digests, for the name of a failure.
-    #[doc(hidden)]
-    pub error_messages: std::collections::BTreeMap<usize, String>,
-    /// For each group of threads that wait at the end of a run, their node and a sentence.
-    #[doc(hidden)]
-    pub waiting_threads: Vec<(NodeId, String)>,
-    /// If all events are recorded, each node on the simulated kernel has an entry.
-    #[doc(hidden)]
-    pub output_times: std::collections::BTreeMap<NodeId, super::output_times::OutputTimes>,
-    /// The answers that a client gave and that could not be read, each with the index of its operation in the
-    /// history. The text quotes the answer and says what was expected. The outcome of such an operation is unknown.
-    #[doc(hidden)]
-    pub unreadable_answers: Vec<(usize, String)>,
     /// Whether the run is unreliable because its programs did not form a cluster.
     #[doc(hidden)]
     pub has_failed_set_up: bool,
-    /// The number of system calls of watched programs, their clients and their tests, after the setup.
-    #[doc(hidden)]
-    pub system_calls: u64,
-    /// The last message of each process that has ended with an error, but has not failed the run. It may be empty.
-    #[doc(hidden)]
-    pub end_messages: Vec<String>,
-    /// The faults that took effect, if the target has several roles or has actions.
-    #[doc(hidden)]
-    pub fault_hits: BTreeSet<FaultHit>,
-    /// Whether the services have forgotten their data; see `RunOptions::forgets_data`.
-    #[doc(hidden)]
-    pub has_forgotten_data: bool,
-    /// Whether a process has crashed, or has written a fatal line or report where real time does not see it.
-    #[doc(hidden)]
-    pub has_unprinted_defect: bool,
     /// Reasons why the run cannot count as a pass. A failure still counts.
     pub doubts: Vec<String>,
     /// A failure that the runner saw itself, such as an exit that no step caused.
     pub violation: Option<schism_history::verdict::Violation>,
-    /// Whether final reads of replicas differed, although that alone is no failure of these nodes.
-    #[doc(hidden)]
-    pub has_uncompared_answers: bool,
-    /// The reads of the quiesce phase that a later round has replaced, by their indices in the history.
-    #[doc(hidden)]
-    pub repeated_reads: Vec<usize>,
-    /// A failure of the quiesce phase, which the property `converges` reports.
-    #[doc(hidden)]
-    pub unconverged: Option<schism_history::verdict::Violation>,
-    /// The last error of the `ready` or `health` check because of which `violation` was recorded.
-    #[doc(hidden)]
-    pub check_error: Option<String>,
     /// Lines for the report of a failure, each with a label of at most 9 characters.
     pub notes: Vec<(&'static str, String)>,
     /// The warnings of the run, whatever their levels are.
     pub warnings: Vec<Warning>,
-    /// The kinds of warnings that the simulator has looked for.
-    #[doc(hidden)]
-    pub checked_warnings: BTreeSet<WarningKind>,
-    /// The findings that are no warnings yet, but show a bug if a longer run has them too.
-    #[doc(hidden)]
-    pub suspicions: Vec<Warning>,
-    /// Those of each node at the end. Empty unless the cluster has recovered with the programs that it began with.
-    #[doc(hidden)]
-    pub workers: std::collections::BTreeMap<NodeId, schism_core::warning::Workers>,
-    /// The kinds of growth that more repetitions of a fault may confirm.
-    #[doc(hidden)]
-    pub suspected_warnings: BTreeSet<WarningKind>,
-    #[doc(hidden)]
-    pub idle: super::idle_periods::IdleLog,
-    /// See [`Survey::slowed_computation`](schism_core::warning::Survey::slowed_computation).
-    #[doc(hidden)]
-    pub slowed_computation: Option<String>,
     /// The output of each node.
     pub logs: Vec<(NodeId, String)>,
     /// When the host kept a run in real time waiting.
     pub stalls: Stalls,
-    /// The threads that steps `stall` have delayed, in order.
-    #[doc(hidden)]
-    pub thread_delays: Vec<schism_core::fault::ThreadDelay>,
-    /// Empty unless all events are recorded.
-    #[doc(hidden)]
-    pub split_writes: Vec<schism_core::fault::SplitWrite>,
     /// Why the nodes may not have had the whole settle time. Properties that need the end of the run
     /// cannot fail then.
     pub unsettled: Option<String>,
-    /// The metrics of nodes that are processes.
-    #[doc(hidden)]
-    pub scrapes: crate::scrape::ScrapeLog,
     /// The time that a message takes between the most distant nodes without faults; 0 if it is unknown.
     pub link_latency: std::time::Duration,
     /// Set if the nodes are programs, so that reports show their traffic and their output.
     #[doc(hidden)]
     pub programs: Option<ProgramRemarks>,
-    /// The requests of the clients of programs, each with the index of its operation in the history.
-    #[doc(hidden)]
-    pub exchanges: Vec<(usize, Exchange)>,
-    /// The requests between the programs of an application.
-    #[doc(hidden)]
-    pub traffic: crate::traffic::TrafficRecord,
-    /// The nodes whose programs have ended although no step ended them.
-    #[doc(hidden)]
-    pub exited: Vec<NodeId>,
-    /// The role, or else the name, of a node for each time that it ended by itself and was started again.
-    #[doc(hidden)]
-    pub restarts: Vec<String>,
     /// The results of the user's assertions and test commands.
     #[doc(hidden)]
     pub own_checks: OwnChecks,
-    /// The requests of another run, which had the same steps without their faults.
-    #[doc(hidden)]
-    pub evidence_without_faults: schism_history::evidence::Evidence,
     /// How often each test command of a target file began and ended.
     #[doc(hidden)]
     pub account: crate::behaviour::Account,
@@ -199,34 +116,111 @@ pub struct Remarks {
     /// The reports about replication groups.
     #[doc(hidden)]
     pub groups: Groups,
-    /// The leaders and the last output at the end of the run.
-    #[doc(hidden)]
-    pub last_activity: LastActivity,
-    /// Each time that a node went down or started again, in order.
-    #[doc(hidden)]
-    pub life_changes: Vec<LifeChange>,
-    /// In the order of time. Only programs in virtual time have them.
-    #[doc(hidden)]
-    pub sightings: Vec<crate::sighting::Sighting>,
-    /// In the order of time. Empty unless the options of the run ask for them.
-    #[doc(hidden)]
-    pub injection_points: Vec<crate::injection_point::InjectionPoint>,
-    #[doc(hidden)]
-    pub missed_claim: Option<Box<crate::missed_claim::MissedClaim>>,
-    /// The turning points of the steps `available`. Only fully recorded runs have them.
-    #[doc(hidden)]
-    pub availability_notes: Vec<(Moment, String)>,
-    /// When the simulator has ended all faults.
-    #[doc(hidden)]
-    pub quiesced_at: Option<Time>,
     /// The earlier version on which the schedule fails, if it names none and passes on the latest.
     #[doc(hidden)]
     pub failing_version: Option<KernelVersion>,
-    /// The function in which a Rust node has panicked, if the build has debug information.
-    #[doc(hidden)]
-    pub panic_function: Option<String>,
-    #[doc(hidden)]
+    pub clients: ClientRemarks,
+    pub processes: ProcessRemarks,
+    pub ending: EndingRemarks,
+    pub symptoms: Symptoms,
+    pub feedback: SearchRemarks,
+}
+
+/// What the clients of programs record beside the history.
+#[derive(Clone, Default, Debug)]
+pub struct ClientRemarks {
+    /// The errors that clients got, each with the index of its operation in the history.
+    pub errors: Vec<(usize, String)>,
+    /// The errors that have secrets, by the index of their operation. Their masks have digests, for the name of a failure.
+    pub error_messages: std::collections::BTreeMap<usize, String>,
+    /// The answers that a client gave and that could not be read, each with the index of its operation in the
+    /// history. The text quotes the answer and says what was expected. The outcome of such an operation is unknown.
+    pub unreadable_answers: Vec<(usize, String)>,
+    /// The requests of the clients of programs, each with the index of its operation in the history.
+    pub exchanges: Vec<(usize, Exchange)>,
+    /// The requests of another run, which had the same steps without their faults.
+    pub evidence_without_faults: schism_history::evidence::Evidence,
     pub flushes: crate::flushes::FlushLog,
+}
+
+/// What the runner sees of the processes of the nodes.
+#[derive(Clone, Default, Debug)]
+pub struct ProcessRemarks {
+    /// Each time that a node went down or started again, in order.
+    pub life_changes: Vec<LifeChange>,
+    /// The nodes whose programs have ended although no step ended them.
+    pub exited: Vec<NodeId>,
+    /// The role, or else the name, of a node for each time that it ended by itself and was started again.
+    pub restarts: Vec<String>,
+    /// The last message of each process that has ended with an error, but has not failed the run. It may be empty.
+    pub end_messages: Vec<String>,
+    /// Whether a process has crashed, or has written a fatal line or report where real time does not see it.
+    pub has_unprinted_defect: bool,
+    /// The function in which a Rust node has panicked, if the build has debug information.
+    pub panic_function: Option<String>,
+    /// If all events are recorded, each node on the simulated kernel has an entry.
+    pub output_times: std::collections::BTreeMap<NodeId, super::output_times::OutputTimes>,
+    /// The number of system calls of watched programs, their clients and their tests, after the setup.
+    pub system_calls: u64,
+    /// The threads that steps `stall` have delayed, in order.
+    pub thread_delays: Vec<schism_core::fault::ThreadDelay>,
+    /// Empty unless all events are recorded.
+    pub split_writes: Vec<schism_core::fault::SplitWrite>,
+    /// The metrics of nodes that are processes.
+    pub scrapes: crate::scrape::ScrapeLog,
+    /// The requests between the programs of an application.
+    pub traffic: crate::traffic::TrafficRecord,
+}
+
+/// What the quiesce phase and the steps `available` record.
+#[derive(Clone, Default, Debug)]
+pub struct EndingRemarks {
+    /// When the simulator has ended all faults.
+    pub quiesced_at: Option<Time>,
+    /// Whether the services have forgotten their data; see `RunOptions::forgets_data`.
+    pub has_forgotten_data: bool,
+    /// The reads of the quiesce phase that a later round has replaced, by their indices in the history.
+    pub repeated_reads: Vec<usize>,
+    /// Whether final reads of replicas differed, although that alone is no failure of these nodes.
+    pub has_uncompared_answers: bool,
+    /// A failure of the quiesce phase, which the property `converges` reports.
+    pub unconverged: Option<schism_history::verdict::Violation>,
+    /// The last error of the `ready` or `health` check because of which `violation` was recorded.
+    pub check_error: Option<String>,
+    /// The leaders and the last output at the end of the run.
+    pub last_activity: LastActivity,
+    /// For each group of threads that wait at the end of a run, their node and a sentence.
+    pub waiting_threads: Vec<(NodeId, String)>,
+    pub missed_claim: Option<Box<crate::missed_claim::MissedClaim>>,
+    /// The turning points of the steps `available`. Only fully recorded runs have them.
+    pub availability_notes: Vec<(Moment, String)>,
+}
+
+/// What the detectors of warnings have looked for, and what they cannot decide in one run.
+#[derive(Clone, Default, Debug)]
+pub struct Symptoms {
+    /// The kinds of warnings that the simulator has looked for.
+    pub checked_warnings: BTreeSet<WarningKind>,
+    /// The kinds of growth that more repetitions of a fault may confirm.
+    pub suspected_warnings: BTreeSet<WarningKind>,
+    /// The findings that are no warnings yet, but show a bug if a longer run has them too.
+    pub suspicions: Vec<Warning>,
+    /// Those of each node at the end. Empty unless the cluster has recovered with the programs that it began with.
+    pub workers: std::collections::BTreeMap<NodeId, schism_core::warning::Workers>,
+    pub idle: super::idle_periods::IdleLog,
+    /// See [`Survey::slowed_computation`](schism_core::warning::Survey::slowed_computation).
+    pub slowed_computation: Option<String>,
+}
+
+/// What the simulator records for the search.
+#[derive(Clone, Default, Debug)]
+pub struct SearchRemarks {
+    /// The faults that took effect, if the target has several roles or has actions.
+    pub fault_hits: BTreeSet<FaultHit>,
+    /// In the order of time. Only programs in virtual time have them.
+    pub sightings: Vec<crate::sighting::Sighting>,
+    /// In the order of time. Empty unless the options of the run ask for them.
+    pub injection_points: Vec<crate::injection_point::InjectionPoint>,
 }
 
 impl Remarks {
@@ -240,7 +234,7 @@ impl Remarks {
         down: Option<&'static str>,
     ) {
         if down.is_some() || incarnation > 0 {
-            self.life_changes.push(LifeChange { at, node, incarnation, down });
+            self.processes.life_changes.push(LifeChange { at, node, incarnation, down });
         }
     }
 
@@ -248,14 +242,14 @@ impl Remarks {
     #[doc(hidden)]
     pub fn has_checked(&self, kind: WarningKind) -> bool {
         use WarningKind::{Exception, ForcedStop, HiddenCrash};
-        self.checked_warnings.contains(&kind)
+        self.symptoms.checked_warnings.contains(&kind)
             || self.warnings.iter().any(|warning| warning.kind == kind)
             || (self.programs.is_some() && matches!(kind, Exception | HiddenCrash | ForcedStop))
     }
     /// Whether a step `available` was missed, although the target file withdraws that claim.
     #[doc(hidden)]
     pub fn misses_withdrawn_claim(&self) -> bool {
-        self.missed_claim.is_some()
+        self.ending.missed_claim.is_some()
             && self.programs.as_ref().is_some_and(|programs| programs.withdraws_availability)
     }
 

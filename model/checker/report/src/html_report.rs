@@ -219,8 +219,11 @@ fn failure_data<N: Node>(
         .zip(&diagram.lines)
         .map(|(number, line)| {
             // The last line is the failure.
-            let exited =
-                if number == diagram.lines.len() { &trace.remarks.exited[..] } else { &[] };
+            let exited = if number == diagram.lines.len() {
+                &trace.remarks.processes.exited[..]
+            } else {
+                &[]
+            };
             states.advance(line.last, exited)
         })
         .collect();

@@ -65,5 +65,5 @@ pub struct EndedCase<Op> {
 pub fn set_up_of<Op>(schedule: &Schedule<Op>) -> u64 {
     let seed = Seed(schedule.seed.0 & !BITS_AFTER_SET_UP);
     let start = (schedule.begins_unformed(), schedule.skips_setup_write());
-    seed.fork_by_hash((schedule.nodes, schedule.settings(), start)).0
+    seed.fork_by_hash((schedule.nodes, &schedule.header.settings, start)).0
 }

@@ -164,16 +164,6 @@ pub struct Tally {
     pub cases: u64,
     /// Real time that the hunt took.
     pub elapsed: Duration,
-    /// Number of faults that took effect, for each kind in the order of [`FaultKind::ALL`].
-    pub faults: [u64; FaultKind::ALL.len()],
-    /// The longest of these faults, and whether any changed the leader or the members.
-    pub fault_reach: FaultReach,
-    /// Number of events that nodes handled.
-    pub events: u64,
-    /// Number of messages that nodes sent.
-    pub sent: u64,
-    /// Number of messages that never arrived, for each cause in the order of [`LossCause::ALL`].
-    pub lost: [u64; LossCause::ALL.len()],
     /// Number of client operations that ended ok, refused and unknown, in this order.
     pub operations: [u64; 3],
     /// How many writes and reads of clients succeeded.
@@ -182,10 +172,10 @@ pub struct Tally {
     pub cases_with_lost_commits: u64,
     /// How often clients got each error. Only runs outside of the simulator record errors.
     pub errors: BTreeMap<String, u64>,
-    /// The earliest case with a fault that did nothing, and a sentence with the step and the reason.
-    pub idle_fault: Option<(u64, String)>,
     /// The behaviours of the nodes, and which cases were the only ones to show them.
     pub behaviours: BehaviourTally,
+    /// What the cases have exercised.
+    pub account: Account,
     /// The schedules with the rarest behaviours, the rarest first. Only a hunt with a corpus has them.
     pub unusual_schedules: Vec<String>,
     /// The conditions that the user wants to be reached, each with the number of cases that reached
@@ -199,10 +189,6 @@ pub struct Tally {
     pub repeated_cases: u64,
     /// Whether a stop was requested before the hunt was over.
     pub stopped: bool,
-    /// Number of saved failures that were replayed before the hunt and passed.
-    pub passing_saved_failures: u64,
-    /// Number of saved failures without a verdict: they cannot be read, or their replay has none.
-    pub undecided_saved_failures: u64,
     /// Which sabotages the test noticed; empty if that was not tested.
     pub sabotage: Vec<SabotageResult>,
     /// The figures that were measured, if requested.
@@ -212,6 +198,40 @@ pub struct Tally {
     /// How far the nodes followed paths of a protocol's model, if that was requested and no
     /// property was broken.
     pub paths: Option<Box<PathStats>>,
+    pub injected: InjectedFaults,
+    pub traffic: Traffic,
+    pub saved: SavedTally,
+}
+
+/// The faults of the cases of a hunt.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub struct InjectedFaults {
+    /// Number of faults that took effect, for each kind in the order of [`FaultKind::ALL`].
+    pub faults: [u64; FaultKind::ALL.len()],
+    /// The longest of these faults, and whether any changed the leader or the members.
+    pub fault_reach: FaultReach,
+    /// The earliest case with a fault that did nothing, and a sentence with the step and the reason.
+    pub idle_fault: Option<(u64, String)>,
+}
+
+/// The events and messages of the cases of a hunt.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub struct Traffic {
+    /// Number of events that nodes handled.
+    pub events: u64,
+    /// Number of messages that nodes sent.
+    pub sent: u64,
+    /// Number of messages that never arrived, for each cause in the order of [`LossCause::ALL`].
+    pub lost: [u64; LossCause::ALL.len()],
+}
+
+/// The saved failures that were replayed before a hunt, and did not fail.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub struct SavedTally {
+    /// Number of saved failures that were replayed before the hunt and passed.
+    pub passing_saved_failures: u64,
+    /// Number of saved failures without a verdict: they cannot be read, or their replay has none.
+    pub undecided_saved_failures: u64,
 }
 
 /// How far the nodes followed the planned paths through a protocol's model.
@@ -278,20 +298,21 @@ impl Tally {
     /// The counts of all that the check has asked for.
     #[must_use]
     pub const fn account(&self) -> &Account {
-        &self.behaviours.account
+        &self.account
     }
 
     pub const fn account_mut(&mut self) -> &mut Account {
-        &mut self.behaviours.account
+        &mut self.account
     }
 
     /// Gives each claimed kind of fault an entry with its effects. Call it once, after the last case.
     pub fn add_faults_to_account(&mut self, claim: &Nemesis) {
-        let account = &mut self.behaviours.account;
+        let account = &mut self.account;
         claim.disturbances().iter().for_each(|own| account.declare(Topic::Fault, &own.name));
         for kind in claim.kinds() {
             if kind != FaultKind::Disturbances || claim.disturbances().is_empty() {
-                let counts = Entry { completed: self.faults[kind as usize], ..Entry::default() };
+                let counts =
+                    Entry { completed: self.injected.faults[kind as usize], ..Entry::default() };
                 account.add(Topic::Fault, kind.word(), &counts);
             }
         }
@@ -301,13 +322,13 @@ impl Tally {
     /// parallel.
     pub fn add(&mut self, other: &Tally) {
         self.cases += other.cases;
-        for (sum, n) in self.faults.iter_mut().zip(other.faults) {
+        for (sum, n) in self.injected.faults.iter_mut().zip(other.injected.faults) {
             *sum += n;
         }
-        self.fault_reach.add(other.fault_reach);
-        self.events += other.events;
-        self.sent += other.sent;
-        for (sum, n) in self.lost.iter_mut().zip(other.lost) {
+        self.injected.fault_reach.add(other.injected.fault_reach);
+        self.traffic.events += other.traffic.events;
+        self.traffic.sent += other.traffic.sent;
+        for (sum, n) in self.traffic.lost.iter_mut().zip(other.traffic.lost) {
             *sum += n;
         }
         for (sum, n) in self.operations.iter_mut().zip(other.operations) {
@@ -318,8 +339,15 @@ impl Tally {
         for (error, count) in &other.errors {
             self.add_error(error, *count);
         }
-        self.idle_fault = self.idle_fault.take().into_iter().chain(other.idle_fault.clone()).min();
+        self.injected.idle_fault = self
+            .injected
+            .idle_fault
+            .take()
+            .into_iter()
+            .chain(other.injected.idle_fault.clone())
+            .min();
         self.behaviours.add(&other.behaviours);
+        self.account.merge(&other.account);
         if self.reached.is_empty() {
             self.reached.extend(other.reached.iter().map(|(name, _)| (name.clone(), 0)));
         }
@@ -331,8 +359,8 @@ impl Tally {
             self.unknown_reason.clone_from(&other.unknown_reason);
         }
         self.repeated_cases += other.repeated_cases;
-        self.passing_saved_failures += other.passing_saved_failures;
-        self.undecided_saved_failures += other.undecided_saved_failures;
+        self.saved.passing_saved_failures += other.saved.passing_saved_failures;
+        self.saved.undecided_saved_failures += other.saved.undecided_saved_failures;
         if let Some(measures) = &other.measures {
             self.measures.get_or_insert_default().merge(measures);
         }
@@ -362,7 +390,7 @@ impl Tally {
             };
             self.operations[kind] += 1;
         }
-        for (_, error) in &trace.remarks.errors {
+        for (_, error) in &trace.remarks.clients.errors {
             self.add_error(error, 1);
         }
         self.cases_with_lost_commits += u64::from(AnySpec::loses_commits(&trace.history));
@@ -424,13 +452,13 @@ impl Tally {
     /// Number of faults that took effect, of all kinds.
     #[must_use]
     pub fn effective_faults(&self) -> u64 {
-        self.faults.iter().sum()
+        self.injected.faults.iter().sum()
     }
 
     /// Number of cases and saved failures without a verdict.
     #[must_use]
     pub fn undecided(&self) -> u64 {
-        self.unknown + self.undecided_saved_failures
+        self.unknown + self.saved.undecided_saved_failures
     }
 
     /// The conditions that the user wants to be reached, and that no case reached.
@@ -465,10 +493,14 @@ impl Tally {
         }
         let mut reasons = self.missing_evidence(Scope::Search);
         let is_explained = self.account().of(Topic::Fault).any(|(_, it)| it.skipped > 0);
-        let had_faults = self.idle_fault.is_some() || full && claim.kinds().next().is_some();
+        let had_faults =
+            self.injected.idle_fault.is_some() || full && claim.kinds().next().is_some();
         if had_faults && self.effective_faults() == 0 && !is_explained {
-            let example =
-                self.idle_fault.as_ref().map_or(String::new(), |(_, why)| format!("; {why}"));
+            let example = self
+                .injected
+                .idle_fault
+                .as_ref()
+                .map_or(String::new(), |(_, why)| format!("; {why}"));
             reasons.push(format!(
                 "no fault took effect, so only runs without faults were tested{example}"
             ));

@@ -8,7 +8,7 @@
 use crate::case::Case;
 use schism_core::fault::{Fault, FaultKind, Hazard, Nemesis, Target};
 use schism_core::group::split_role;
-use schism_core::schedule::{Action, Noise, Schedule, Step, Timing};
+use schism_core::schedule::{Action, Header, Noise, Schedule, Step, Timing};
 use schism_history::id::{ClientId, NodeId};
 use schism_history::seed::{Draws, Ratio, Seed};
 use schism_history::spec::access::{CounterAccess, Hinted};
@@ -66,6 +66,8 @@ pub struct Shape {
     pub claim: Nemesis,
     /// Latencies and timeouts.
     pub timing: Timing,
+    /// The optional words of each generated header.
+    pub header: Header,
     /// The roles that the nodes are known to report, as targets of steps.
     pub roles: Vec<&'static str>,
     /// The nodes that serve no clients, each with its role; see
@@ -85,6 +87,7 @@ impl Shape {
         long: true,
         claim: Nemesis::NONE,
         timing: Timing::DEFAULT,
+        header: Header { version: None, settings: Vec::new(), idle: None },
         roles: Vec::new(),
         dependencies: Vec::new(),
     };
@@ -262,6 +265,7 @@ impl<'a, Op> CaseSource<'a, Op> {
         Schedule {
             seed: Seed(if self.repeats { seed.draws().below(1 << 16) } else { 0 }),
             claim: shape.claim.clone(),
+            header: shape.header.clone(),
             timing: shape.timing,
             steps,
             ..Schedule::new(shape.nodes)

@@ -85,7 +85,7 @@ impl FaultKinds {
             _ => FaultKind::Delays,
         });
         let kinds = of_steps.chain(of_noise).collect();
-        FaultKinds { kinds, hits: trace.remarks.fault_hits.clone() }
+        FaultKinds { kinds, hits: trace.remarks.feedback.fault_hits.clone() }
     }
 
     /// The kinds that the steps of a schedule name.

@@ -461,8 +461,6 @@ impl<Op: Clone + PartialEq + Hash> Shrinker<Op> {
             };
             let simplifies =
                 !matches!(self.pass_set, PassSet::Quick(Stage::Remove | Stage::Verify));
-            // Passes that widen the claim again must not bring the idle time back.
-            self.context.claim.idle = self.best.idle();
             self.simplifies_operation = self.pass == passes.len();
             let offer = match passes.get(self.pass) {
                 Some(pass) => pass(&self.best, &self.context, &mut self.cursor),
@@ -563,6 +561,7 @@ fn fingerprint<Op: Hash>(schedule: &Schedule<Op>) -> u64 {
         (noise.seed, noise.rate).hash(&mut hasher);
     }
     schedule.claim.hash(&mut hasher);
+    schedule.header.hash(&mut hasher);
     schedule.timing.hash(&mut hasher);
     schedule.steps.hash(&mut hasher);
     hasher.finish()

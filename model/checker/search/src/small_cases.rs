@@ -560,7 +560,12 @@ fn describe<Op>(survey: &Survey<'_, Op>) -> Cluster<Op> {
     let Survey { source, shape, scales, timeouts, timing, .. } = *survey;
     Cluster {
         shape: shape.clone(),
-        header: Schedule { claim: shape.claim.clone(), timing, ..Schedule::new(shape.nodes) },
+        header: Schedule {
+            claim: shape.claim.clone(),
+            header: shape.header.clone(),
+            timing,
+            ..Schedule::new(shape.nodes)
+        },
         focus: scales.focus,
         lengths: Lengths::new(scales, &shape.timing, timeouts, None),
         is_real_time: source.is_real_time,

@@ -33,11 +33,11 @@ impl<N: Node> Simulator<'_, N> {
     /// Nodes in the same state count once, so that large clusters do not have many more states than small ones.
     fn abstract_state(&self) -> u64 {
         let operations = self.trace.history.operations.iter().enumerate();
-        let pending = operations.filter(|(index, _)| self.requests.is_waiting(*index));
+        let pending = operations.filter(|(index, _)| self.clients.requests.is_waiting(*index));
         let asked: BTreeSet<NodeId> = pending.filter_map(|(_, it)| it.node).collect();
         let members = self.processes.iter().filter(|it| !it.standing.is_absent());
         let term = members.clone().map(|it| it.role.term).max().unwrap_or(0);
-        let links = &self.network.links;
+        let links = &self.transport.network.links;
         let is_broken = |from, to| links.is_cut(from, to) || links.is_held(from, to);
         let state_of = |process: &Process<N>| {
             let (id, role) = (process.io.id, process.role);

@@ -56,7 +56,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             let mut found = violation("a request is never carried out", rule, text, self.now);
             found.headline = format!("`{name} {argument}` is never carried out");
             found.nodes.push(leader);
-            self.trace.remarks.unconverged = Some(found);
+            self.trace.remarks.ending.unconverged = Some(found);
             return None;
         }
         if !self.process(leader).is_blocked() {

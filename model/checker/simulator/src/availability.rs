@@ -73,12 +73,12 @@ impl<'a, N: Node> Simulator<'a, N> {
             .chain([AVAILABLE.to_owned()])
             .for_each(|it| self.trace.remarks.account.declare(Topic::Property, &it));
         let away = self.choose_away(claim)?;
-        if self.manual {
+        if self.mode.manual {
             self.end_manual_mode();
         }
-        let noise = self.noise.take();
-        self.retries.stop();
-        self.checks_availability = true;
+        let noise = self.transport.noise.take();
+        self.clients.retries.stop();
+        self.phase.checks_availability = true;
         self.heal_all_but(&away, claim);
         self.record_lasting_cuts(step);
         let mut healthy = self.present_nodes();
@@ -99,9 +99,9 @@ impl<'a, N: Node> Simulator<'a, N> {
         let is_kept = phase.run(lasts).is_ok();
         let counts = Entry { incomplete: phase.is_late.into(), ..Entry::once(is_kept) };
         self.trace.remarks.account.add(Topic::Property, AVAILABLE, &counts);
-        self.checks_availability = false;
-        self.noise = noise;
-        self.timeline.mark_changed();
+        self.phase.checks_availability = false;
+        self.transport.noise = noise;
+        self.recorders.timeline.mark_changed();
         self.plan.operation_answered(step, is_kept, self.now);
         Ok(())
     }
@@ -123,9 +123,9 @@ impl<N: Node> Phase<'_, '_, N> {
         self.note("it serves".to_owned());
         let recovery = self.now().since(self.healed_at);
         self.simulator.trace.remarks.account.add_recovery(recovery);
-            let probes = self.probe_each_key(lasts)?;
-            self.keep_writing(lasts)?;
-            self.await_most_successes(probes, lasts)?;
+        let probes = self.probe_each_key(lasts)?;
+        self.keep_writing(lasts)?;
+        self.await_most_successes(probes, lasts)?;
         checks.iter().for_each(|check| self.count(check));
         for &guarantee in &self.claim.guarantees {
             match guarantee {
@@ -149,7 +149,7 @@ impl<N: Node> Phase<'_, '_, N> {
         self.simulator.order += 1;
         if self.simulator.records_events() {
             let at = self.simulator.moment();
-            self.simulator.trace.remarks.availability_notes.push((at, text.clone()));
+            self.simulator.trace.remarks.ending.availability_notes.push((at, text.clone()));
         }
         self.simulator.record(None, None, || EventKind::Note(text));
     }
@@ -168,7 +168,8 @@ impl<N: Node> Phase<'_, '_, N> {
     #[deny(clippy::wildcard_enum_match_arm)]
     fn checks(&self) -> Vec<String> {
         let simulator = &*self.simulator;
-        let is_cut = |from: &NodeId, to: &NodeId| simulator.network.links.is_cut(*from, *to);
+        let is_cut =
+            |from: &NodeId, to: &NodeId| simulator.transport.network.links.is_cut(*from, *to);
         let has = |adversity, node: &NodeId| {
             let process = &simulator.processes[node.index()];
             let links =
@@ -196,7 +197,7 @@ impl<N: Node> Phase<'_, '_, N> {
             let new = self.leaders.iter().filter(|leader| !before.contains(leader));
             self.elections.extend(new.map(|_| self.simulator.now));
         }
-        let is_healed = self.simulator.suspends_faults && !self.away.is_empty();
+        let is_healed = self.simulator.phase.suspends_faults && !self.away.is_empty();
         if self.simulator.end.is_none() && !is_healed { Ok(()) } else { Err(Stopped) }
     }
 
@@ -213,7 +214,7 @@ impl<N: Node> Phase<'_, '_, N> {
         let simulator = &*self.simulator;
         let is_heard = |node: &&NodeId| {
             let process = &simulator.processes[node.index()];
-            let is_cut = |other: &NodeId| simulator.network.links.is_cut(**node, *other);
+            let is_cut = |other: &NodeId| simulator.transport.network.links.is_cut(**node, *other);
             !process.is_down() && !process.paused && !self.healthy.iter().all(is_cut)
         };
         let nodes = self.healthy.iter().chain(self.away.iter().filter(is_heard)).copied();
@@ -227,7 +228,7 @@ impl<N: Node> Phase<'_, '_, N> {
     }
 
     fn tests(&self) -> Vec<ProbeTest> {
-        self.simulator.harness.map_or_else(Vec::new, Harness::probe_tests)
+        self.simulator.environment.harness.map_or_else(Vec::new, Harness::probe_tests)
     }
 
     /// A fault that is over can still end a program.
@@ -255,7 +256,7 @@ impl<N: Node> Phase<'_, '_, N> {
     fn write_at_each_node(&mut self) -> Result<(), Stopped> {
         let servers = self.servers();
         let takes_writes = self.tests().is_empty()
-            && !self.simulator.harness.is_some_and(Harness::asks_only_leader);
+            && !self.simulator.environment.harness.is_some_and(Harness::asks_only_leader);
         if takes_writes && servers.iter().all(|node| self.healthy.contains(node)) {
             for node in servers {
                 self.only_server = Some(node);
@@ -313,7 +314,8 @@ impl<N: Node> Phase<'_, '_, N> {
 
     /// The healthy nodes, without those whose facts say that they have left the group or not joined it yet.
     fn members(&self) -> Vec<NodeId> {
-        let group = self.simulator.reports_members.then(|| self.simulator.reported_membership());
+        let group =
+            self.simulator.recorders.reports_members.then(|| self.simulator.reported_membership());
         let group = group.filter(|group| group.nodes().any(|node| group.joined(node).is_some()));
         let is_member = |node: &NodeId| group.as_ref().is_none_or(|it| it.joined(*node).is_some());
         self.healthy.iter().copied().filter(is_member).collect()
@@ -321,7 +323,7 @@ impl<N: Node> Phase<'_, '_, N> {
 
     /// Splits the members into the sets that must have equal views.
     fn clusters(&self) -> BTreeSet<Vec<NodeId>> {
-        let (members, harness) = (self.members(), self.simulator.harness);
+        let (members, harness) = (self.members(), self.simulator.environment.harness);
         let replicas = |node: &NodeId| -> Vec<NodeId> {
             let is_replica =
                 |other: &NodeId| harness.is_none_or(|it| it.are_replicas(*node, *other));
@@ -333,7 +335,7 @@ impl<N: Node> Phase<'_, '_, N> {
     /// The members that each of these nodes knows, as far as the nodes report them.
     fn views(&self, nodes: &[NodeId]) -> Vec<(NodeId, Vec<String>)> {
         let simulator = &*self.simulator;
-        let group = simulator.reports_members.then(|| simulator.reported_membership());
+        let group = simulator.recorders.reports_members.then(|| simulator.reported_membership());
         let view = |id: &NodeId| {
             let node = simulator.processes[id.index()].node.as_ref()?;
             // A `ClusterView` has room for 64 members.
@@ -348,7 +350,10 @@ impl<N: Node> Phase<'_, '_, N> {
                 (None, None) => None,
             };
             let names = members.map(|members| members.iter().map(NodeId::to_string).collect());
-            Some((*id, simulator.harness.and_then(|harness| harness.members(*id)).or(names)?))
+            Some((
+                *id,
+                simulator.environment.harness.and_then(|harness| harness.members(*id)).or(names)?,
+            ))
         };
         nodes.iter().filter_map(view).collect()
     }
@@ -360,7 +365,11 @@ impl<N: Node> Phase<'_, '_, N> {
         // While the operator changes the members, no view is wrong.
         while self.simulator.present_nodes().iter().all(|node| !self.simulator.is_kept_away(*node))
         {
-            if self.simulator.harness.is_some_and(|harness| harness.ask_for_members(&self.healthy))
+            if self
+                .simulator
+                .environment
+                .harness
+                .is_some_and(|harness| harness.ask_for_members(&self.healthy))
             {
                 self.simulator.update_operator();
                 self.wait_for(within / 8)?;
@@ -411,8 +420,8 @@ impl<N: Node> Phase<'_, '_, N> {
         self.healthy.retain(|other| *other != node);
         self.away.push(node);
         for other in &self.healthy {
-            self.simulator.network.links.cut(node, *other);
-            self.simulator.network.links.cut(*other, node);
+            self.simulator.transport.network.links.cut(node, *other);
+            self.simulator.transport.network.links.cut(*other, node);
         }
         self.simulator.record_lasting_cuts(self.step);
         self.note(format!("{node} is cut off, to see whether that happens again"));
@@ -439,10 +448,10 @@ impl<N: Node> Phase<'_, '_, N> {
         for (node, other) in
             nodes.iter().flat_map(|node| self.healthy.iter().map(move |it| (node, it)))
         {
-            self.simulator.network.links.restore(*node, *other);
-            self.simulator.network.links.restore(*other, *node);
+            self.simulator.transport.network.links.restore(*node, *other);
+            self.simulator.transport.network.links.restore(*other, *node);
         }
-        self.simulator.timeline.mark_changed();
+        self.simulator.recorders.timeline.mark_changed();
         self.note(format!("the links of {} work again", join_nodes(nodes.iter().copied())));
         // TCP and most programs wait up to twice as long for each further attempt.
         let (at, deadline) = (self.now(), self.now() + lasts * 2);
@@ -463,7 +472,7 @@ impl<N: Node> Phase<'_, '_, N> {
             return Stopped;
         }
         let leaders = self.leaders.iter().map(|(node, _)| *node).collect();
-        self.simulator.trace.remarks.missed_claim = Some(Box::new(MissedClaim {
+        self.simulator.trace.remarks.ending.missed_claim = Some(Box::new(MissedClaim {
             claim: self.claim.clone(),
             miss,
             healed_at: self.healed_at,

@@ -168,7 +168,7 @@ impl Capture {
 impl<N: Node> Simulator<'_, N> {
     #[inline]
     pub(super) fn traffic(&self) -> Option<&dyn TrafficObserver<N::Message>> {
-        self.harness?.traffic()
+        self.environment.harness?.traffic()
     }
 
     /// `has_arrived` is `None` for a message that only begins its way.
@@ -200,11 +200,11 @@ impl<N: Node> Simulator<'_, N> {
         if !io.host.is_simulated {
             return;
         }
-        let times = self.trace.remarks.output_times.entry(id).or_default();
-        if let Some(output) = self.harness.and_then(|harness| harness.output(id)) {
+        let times = self.trace.remarks.processes.output_times.entry(id).or_default();
+        if let Some(output) = self.environment.harness.and_then(|harness| harness.output(id)) {
             times.update(&output, now);
         }
-        let Some(capture) = self.capture else { return };
+        let Some(capture) = self.mode.capture else { return };
         let machines = &mut capture.borrow_mut().machines;
         machines.extend(io.notes::<NewMachines>().0.drain(..).map(|it| (id, it, Vec::new())));
         if let Some((_, machine, times)) = machines.iter_mut().rfind(|it| it.0 == id) {
@@ -216,8 +216,14 @@ impl<N: Node> Simulator<'_, N> {
     pub(super) fn shift_machine_times(&mut self, setup: Time) {
         self.traffic().into_iter().for_each(TrafficObserver::end_setup);
         let shift = |time: &mut SignedTime| *time -= setup.0 as SignedTime;
-        self.trace.remarks.output_times.values_mut().flat_map(|it| &mut it.lines).for_each(shift);
-        let Some(capture) = self.capture else { return };
+        self.trace
+            .remarks
+            .processes
+            .output_times
+            .values_mut()
+            .flat_map(|it| &mut it.lines)
+            .for_each(shift);
+        let Some(capture) = self.mode.capture else { return };
         let Capture { packets, machines, .. } = &mut *capture.borrow_mut();
         packets.iter_mut().map(|packet| &mut packet.sent).for_each(shift);
         machines.iter_mut().flat_map(|(.., times)| times).for_each(shift);
@@ -226,7 +232,7 @@ impl<N: Node> Simulator<'_, N> {
     #[inline]
     pub(super) fn capture_sent(&self, link: [NodeId; 2], body: &N::Message, key: u64) {
         self.observe_passage(link, body, self.is_operator(link[1]).then_some(true));
-        let Some(capture) = self.capture else { return };
+        let Some(capture) = self.mode.capture else { return };
         let capture = &mut *capture.borrow_mut();
         let (first, mut packets) = (capture.packets.len(), N::ip_packets(body));
         if self.is_operator(link[1]) {
@@ -242,7 +248,7 @@ impl<N: Node> Simulator<'_, N> {
     #[inline]
     pub(super) fn capture_fate(&self, message: &MessageInTransit<N>, loss: Option<LossCause>) {
         self.observe_passage([message.from, message.to], &message.body, Some(loss.is_none()));
-        let Some(capture) = self.capture else { return };
+        let Some(capture) = self.mode.capture else { return };
         let capture = &mut *capture.borrow_mut();
         let MessageInTransit { from, to, key, sent, .. } = *message;
         let lost = loss.map(|cause| PacketFate::Lost(cause.label()));
@@ -265,7 +271,7 @@ impl<N: Node> Run<'_, '_, N> {
     pub fn capture_arrival(&self, [from, to]: [NodeId; 2], body: &N::Message) {
         let process = &self.0.processes[to.index()];
         self.0.observe_passage([from, to], body, Some(!process.is_down()));
-        if let Some(capture) = self.0.capture {
+        if let Some(capture) = self.0.mode.capture {
             let lost = PacketFate::Lost(LossCause::ReceiverDown.label());
             let fate = if process.is_down() { lost } else { PacketFate::Delivered };
             capture.borrow_mut().add(self.now(), [from, to], N::ip_packets(body), fate);

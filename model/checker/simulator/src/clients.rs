@@ -32,7 +32,7 @@ impl<N: Node> Simulator<'_, N> {
     ) -> usize {
         let key = match step {
             Some(step) => self.plan.key(step),
-            None => Seed(u64::from(self.requests.next_id(client))).fork(0x9e0b).0,
+            None => Seed(u64::from(self.clients.requests.next_id(client))).fork(0x9e0b).0,
         };
         self.send_request_with_key(step, key, client, node, op)
     }
@@ -50,13 +50,13 @@ impl<N: Node> Simulator<'_, N> {
         let op =
             if step.is_some() { N::Spec::fill_in(op, client, &self.trace.history) } else { op };
         let op = N::Spec::bind_to_case(op, self.schedule.seed);
-        let (operation, request) = self.requests.add(client);
+        let (operation, request) = self.clients.requests.add(client);
         let at = self.moment();
         self.trace.begin_operation(request, node, op, step, at);
-        if let Some(harness) = self.harness {
+        if let Some(harness) = self.environment.harness {
             harness.request_sent(operation, &self.trace.history.operations[operation]);
         }
-        if self.operator.is_some() {
+        if self.environment.operator.is_some() {
             self.record(Some(at.order), Some(node), || EventKind::Request(operation));
             return operation;
         }
@@ -65,7 +65,7 @@ impl<N: Node> Simulator<'_, N> {
         let times_out_at = self.now + timing.client_timeout;
         let event = QueuedEvent::Request { node, operation, key, cause: self.order };
         self.enqueue(arrives_at, Lane::Client, event);
-        if self.retries.has_marks() {
+        if self.clients.retries.has_marks() {
             self.duplicate_request(operation, node);
         }
         self.enqueue(times_out_at, Lane::Timeout, QueuedEvent::ClientTimeout { operation });
@@ -94,7 +94,7 @@ impl<N: Node> Simulator<'_, N> {
         request: RequestId,
         outcome: Outcome<Ret<N>>,
     ) {
-        let Some(operation) = self.requests.operation(request) else {
+        let Some(operation) = self.clients.requests.operation(request) else {
             self.record(Some(self.order), Some(node), || {
                 EventKind::Note(format!("an answer to the unknown request {request}"))
             });
@@ -112,7 +112,7 @@ impl<N: Node> Simulator<'_, N> {
         outcome: Outcome<Ret<N>>,
         cause: u64,
     ) {
-        let accepted = self.requests.is_waiting(operation);
+        let accepted = self.clients.requests.is_waiting(operation);
         if self.records_events() {
             let text = match &outcome {
                 Outcome::Ok(ret) => ret.to_string(),
@@ -128,11 +128,11 @@ impl<N: Node> Simulator<'_, N> {
         if !accepted {
             return;
         }
-        if let Some(outcome) = self.retries.resolve(operation, node, outcome) {
+        if let Some(outcome) = self.clients.retries.resolve(operation, node, outcome) {
             // If several nodes were asked, the history names the one that answered. The clients of a harness
             // know only the node that they asked.
             let entry = &mut self.trace.history.operations[operation];
-            if self.harness.is_none() || entry.was_resent {
+            if self.environment.harness.is_none() || entry.was_resent {
                 entry.node = Some(node);
             }
             self.complete_operation(operation, outcome, Some(node));
@@ -140,7 +140,9 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     pub(crate) fn time_out_request(&mut self, operation: usize) {
-        if self.requests.is_waiting(operation) && !self.retries.awaits_retry(operation, self.now) {
+        if self.clients.requests.is_waiting(operation)
+            && !self.clients.retries.awaits_retry(operation, self.now)
+        {
             self.complete_operation(operation, Outcome::Unknown, None);
         }
     }
@@ -151,7 +153,7 @@ impl<N: Node> Simulator<'_, N> {
         outcome: Outcome<Ret<N>>,
         node: Option<NodeId>,
     ) {
-        self.requests.stop_waiting(operation);
+        self.clients.requests.stop_waiting(operation);
         let at = self.moment();
         let acked = self.trace.complete_operation(operation, outcome, at);
         let is_acked = acked.is_some();
@@ -160,7 +162,7 @@ impl<N: Node> Simulator<'_, N> {
         }
         let entry = &self.trace.history.operations[operation];
         let (step, request, asked) = (entry.step, entry.request, entry.node);
-        if let Some(harness) = self.harness
+        if let Some(harness) = self.environment.harness
             && let Some((op, asked)) = harness.request_ended(operation, entry).zip(asked)
         {
             self.order += 1;
@@ -365,12 +367,12 @@ impl<N: Node> Simulator<'_, N> {
         to: &Target,
     ) -> Result<FaultStart, NoEffectReason> {
         let node = self.resolve_server(to)?;
-        let Some(operation) = self.requests.waiting_operations(client).next_back() else {
+        let Some(operation) = self.clients.requests.waiting_operations(client).next_back() else {
             return Err(format!("{client} has no open request"));
         };
         let times_out_at = self.now + self.schedule.timing.client_timeout;
         let first = self.trace.history.operations[operation].node.unwrap_or(node);
-        self.retries.attempt(operation, first, node, times_out_at);
+        self.clients.retries.attempt(operation, first, node, times_out_at);
         self.trace.history.operations[operation].was_resent = true;
         let arrives_at = self.now + self.schedule.timing.client_latency;
         let (key, cause) = (self.plan.key(step), self.order);
@@ -386,9 +388,9 @@ impl<N: Node> Simulator<'_, N> {
         let timing = &self.schedule.timing;
         let (arrives_at, times_out_at) =
             (self.now + timing.client_latency, self.now + timing.client_timeout);
-        for (step, by) in self.retries.count_request(client) {
+        for (step, by) in self.clients.retries.count_request(client) {
             self.mark_effective(step);
-            self.retries.attempt(operation, node, node, times_out_at);
+            self.clients.retries.attempt(operation, node, node, times_out_at);
             self.trace.history.operations[operation].was_resent = true;
             let (key, cause) = (Seed(self.plan.key(step)).fork(2).0, self.order);
             let event = QueuedEvent::Request { node, operation, key, cause };

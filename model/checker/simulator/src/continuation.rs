@@ -28,19 +28,19 @@ pub fn execute_continuation<N: Node>(
 impl<N: Node> Simulator<'_, N> {
     pub(super) fn continue_after(mut self, last: u64, seed: Seed) -> Trace<N> {
         self.start_all_nodes();
-        while self.end.is_none() && self.quiesce.is_none() && self.order < last {
+        while self.end.is_none() && self.phase.quiesce.is_none() && self.order < last {
             self.advance();
             self.update_timeline();
         }
         self.replace_randomness(seed);
-        if self.end.is_none() && self.quiesce.is_none() {
+        if self.end.is_none() && self.phase.quiesce.is_none() {
             self.begin_quiesce();
         }
         self.run_to_end()
     }
 
     pub(crate) fn replace_randomness(&mut self, seed: Seed) {
-        self.extra_latency = Some(seed.fork(1));
+        self.mode.extra_latency = Some(seed.fork(1));
         self.reseed(seed);
     }
 
@@ -55,7 +55,7 @@ impl<N: Node> Simulator<'_, N> {
     /// The additional latency of a link, in microseconds: up to the normal latency. It is the same
     /// for all messages of the link, so that none overtakes another.
     pub(crate) fn extra_latency(&self, from: NodeId, to: NodeId) -> u64 {
-        self.extra_latency.map_or(0, |seed| {
+        self.mode.extra_latency.map_or(0, |seed| {
             let mut draws = seed.fork_by_hash((from.0, to.0)).draws();
             draws.below(micros(self.schedule.timing.latency) + 1)
         })

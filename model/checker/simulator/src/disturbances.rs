@@ -129,7 +129,7 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Records that the host faults took effect that a node has met in its last event.
     pub(crate) fn count_host_faults(&mut self, id: NodeId) {
-        for fault in std::mem::take(&mut self.process(id).io.host.hits) {
+        for fault in std::mem::take(&mut self.process(id).io.host.event.hits) {
             let mut all = self.process(id).disturbances.iter().copied();
             if let Some(active) = all.find(|active| active.host_fault == Some(fault)) {
                 self.mark_effective(active.step);

@@ -19,10 +19,10 @@ pub(super) type LastMessages<N> =
 impl<N: Node> Simulator<'_, N> {
     /// Keeps a copy of a message that arrives, if the schedule has an echo.
     pub(super) fn keep_for_echo(&mut self, message: &MessageInTransit<N>) {
-        let Some(links) = &mut self.last_messages else { return };
+        let Some(links) = &mut self.transport.last_messages else { return };
         let role = self.processes[message.to.index()].role.name;
         let kind = |message: &MessageInTransit<N>| (message.cause, discriminant(&message.body));
-        let kept = links.entry(self.network.link(message.from, message.to)).or_default();
+        let kept = links.entry(self.transport.network.link(message.from, message.to)).or_default();
         kept.retain(|(old, old_role)| kind(old) != kind(message) || *old_role != role);
         kept.push((message.duplicate(), role));
     }
@@ -34,11 +34,11 @@ impl<N: Node> Simulator<'_, N> {
         to: &Target,
     ) -> Result<FaultStart, NoEffectReason> {
         let (from, to) = (self.resolve(from)?, self.resolve(to)?);
-        if !self.network.links.is_clear(from, to) {
+        if !self.transport.network.links.is_clear(from, to) {
             return Err(format!("the link from {from} to {to} delivers nothing"));
         }
-        let link = self.network.link(from, to);
-        let kept = self.last_messages.as_ref().and_then(|links| links.get(&link));
+        let link = self.transport.network.link(from, to);
+        let kept = self.transport.last_messages.as_ref().and_then(|links| links.get(&link));
         let kept = kept.ok_or_else(|| format!("no message from {from} has reached {to}"))?;
         let copies: Vec<_> = kept.iter().map(|(message, _)| message.duplicate()).collect();
         for copy in copies {

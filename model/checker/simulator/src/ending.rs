@@ -86,11 +86,11 @@ pub struct Rules {
 impl Rules {
     /// The rules for programs in real time.
     #[must_use]
-    pub fn new(settle: Duration, claim: &schism_core::fault::Nemesis) -> Rules {
+    pub fn new(settle: Duration, idle: Option<Duration>) -> Rules {
         Rules {
             settle,
             overtime: settle,
-            idle: claim.idle.unwrap_or_default(),
+            idle: idle.unwrap_or_default(),
             pace: Pace::Sequential,
             allows_stale_reads: false,
             repeats_recurring_reads: true,
@@ -329,9 +329,9 @@ impl<N: Node> Ending<N> {
 
     /// Records the results that [`End`] cannot express.
     pub fn add_findings(self, remarks: &mut Remarks) {
-        remarks.unconverged = self.violation;
-        remarks.repeated_reads = self.reads.into_repeated();
-        remarks.has_uncompared_answers = self.has_uncompared_answers;
+        remarks.ending.unconverged = self.violation;
+        remarks.ending.repeated_reads = self.reads.into_repeated();
+        remarks.ending.has_uncompared_answers = self.has_uncompared_answers;
         remarks.doubts.extend(self.doubt);
         self.commits.add_findings(remarks);
     }
@@ -401,9 +401,7 @@ impl<N: Node> Ending<N> {
             }
             Some(write) => {
                 self.pending = None;
-                if succeeded(cluster, write)
-                    && !cluster.is_declined(write)
-                {
+                if succeeded(cluster, write) && !cluster.is_declined(write) {
                     return self.complete_write(cluster, write, now);
                 }
             }
@@ -486,7 +484,7 @@ impl<N: Node> Ending<N> {
             !all[it].is_probe() && !N::Spec::is_read(&all[it].op) && succeeded(cluster, it)
         });
         if !has_taken_write && self.attempts.iter().all(|it| all[*it].outcome == Outcome::Unknown) {
-            let error = trace.remarks.errors.iter().rfind(|(it, _)| Some(*it) == last);
+            let error = trace.remarks.clients.errors.iter().rfind(|(it, _)| Some(*it) == last);
             let error = error.map_or("no answer", |(_, text)| text);
             self.doubt = Some(format!(
                 "neither {op} nor any write of a client was acknowledged, so the clients may give up too early: {error}"
@@ -646,7 +644,7 @@ impl<N: Node> Ending<N> {
         self.first_write = trace.history.operations.len();
         if self.rules.allows_stale_reads {
             // If all replicas take writes, one that has restarted is the most likely to lose them.
-            let restarted = trace.remarks.life_changes.last().map(|change| change.node);
+            let restarted = trace.remarks.processes.life_changes.last().map(|change| change.node);
             let is_its = |turn: &usize| restarted.is_some() && cluster.writer(*turn) == restarted;
             self.turn = (0..cluster.turns()).find(is_its).unwrap_or(self.turn);
         }

@@ -186,7 +186,7 @@ impl<N: Node> Run<'_, '_, N> {
 
     /// Makes all that the nodes have written durable.
     pub fn sync_all_files(&mut self) {
-        self.0.unsynced.clear();
+        self.0.recorders.unsynced.clear();
         self.0.processes.iter_mut().for_each(|it| _ = it.io.stored_files.mark_all_synced());
     }
 
@@ -198,7 +198,7 @@ impl<N: Node> Run<'_, '_, N> {
     /// Whether the run should end now, because no later answer can repair its history.
     pub fn has_failed_for_good(&self) -> bool {
         let Trace { history, counts, .. } = &self.0.trace;
-        self.0.early_judge.is_some_and(|judge| judge(history, counts.events))
+        self.0.mode.early_judge.is_some_and(|judge| judge(history, counts.events))
     }
 
     /// Ends the run. Only the first end counts.
@@ -241,7 +241,7 @@ impl<N: Node> Run<'_, '_, N> {
 
     /// Whether the client still waits for the outcome of an operation.
     pub fn is_waiting(&self, operation: usize) -> bool {
-        self.0.requests.is_waiting(operation)
+        self.0.clients.requests.is_waiting(operation)
     }
 
     /// Waits until all nodes are up and have recovered, at most until `deadline`. Returns one that has not.
@@ -278,9 +278,9 @@ impl<N: Node> Simulator<'_, N> {
     /// Starts the nodes, and lets the harness prepare them without noise, sabotage or the limits of shrinking.
     #[cold]
     pub(super) fn set_up(&mut self, harness: &dyn Harness<N>) {
-        let noise: Option<NoiseSource> = self.noise.take();
-        let (sabotage, points) = (self.sabotage.take(), self.points.take());
-        let events_max = std::mem::replace(&mut self.events_max, RUN_EVENTS_MAX);
+        let noise: Option<NoiseSource> = self.transport.noise.take();
+        let (sabotage, points) = (self.mode.sabotage.take(), self.recorders.points.take());
+        let events_max = std::mem::replace(&mut self.loops.events_max, RUN_EVENTS_MAX);
         self.reseed(Seed(self.schedule.seed.0 & !BITS_AFTER_SET_UP).fork(0x5e7));
         for index in 0..self.processes.len() {
             if self.end.is_none() {
@@ -288,13 +288,13 @@ impl<N: Node> Simulator<'_, N> {
             }
         }
         harness.set_up(&mut Run(self));
-        if self.syncs_set_up {
+        if self.mode.syncs_set_up {
             Run(self).sync_all_files();
         }
         self.reseed(self.schedule.seed);
-        self.noise = noise;
-        (self.sabotage, self.points) = (sabotage, points);
-        self.events_max = events_max;
+        self.transport.noise = noise;
+        (self.mode.sabotage, self.recorders.points) = (sabotage, points);
+        self.loops.events_max = events_max;
         if self.end.is_none() {
             self.restart_time();
             self.restart_record();
@@ -310,8 +310,8 @@ impl<N: Node> Simulator<'_, N> {
             process.supervisor.restart_time(passed);
         }
         self.shift_machine_times(passed);
-        self.event_window = (Time::ZERO, 0);
-        self.requests.forget_operations();
+        self.loops.event_window = (Time::ZERO, 0);
+        self.clients.requests.forget_operations();
         self.queue.move_earlier(passed, |event| {
             !matches!(
                 event,
@@ -327,10 +327,10 @@ impl<N: Node> Simulator<'_, N> {
         let recording = self.trace.recording;
         let old = std::mem::replace(&mut self.trace, Trace::new(recording));
         self.trace.remarks.link_latency = old.remarks.link_latency;
-        self.trace.remarks.sightings = old.remarks.sightings;
-        self.trace.remarks.sightings.iter_mut().for_each(|sighting| sighting.at = None);
-        self.sighted.clear();
-        self.trace.remarks.output_times = old.remarks.output_times;
+        self.trace.remarks.feedback.sightings = old.remarks.feedback.sightings;
+        self.trace.remarks.feedback.sightings.iter_mut().for_each(|sighting| sighting.at = None);
+        self.recorders.sighted.clear();
+        self.trace.remarks.processes.output_times = old.remarks.processes.output_times;
         self.trace.gauges = old.gauges;
         self.trace.gauges.records.iter_mut().for_each(|record| record.at.time = Time::ZERO);
         self.trace.facts = old.facts;
@@ -343,12 +343,12 @@ impl<N: Node> Simulator<'_, N> {
         self.trace.remarks.warnings = old.remarks.warnings;
         self.trace.remarks.warnings.iter_mut().for_each(|it| it.at = Some(Time::ZERO));
         self.trace.remarks.account = old.remarks.account;
-        self.fact_reader.iter_mut().for_each(|reader| reader.forget_requests());
-        self.network = Network::new(self.schedule.nodes);
-        self.timeline = Timeline::new(recording);
-        let has_landmarks = self.behaviours.landmarks.is_some();
-        self.behaviours = BehaviourRecorder::new(self.schedule.nodes);
-        self.behaviours.landmarks = has_landmarks.then(Box::default);
+        self.recorders.fact_reader.iter_mut().for_each(|reader| reader.forget_requests());
+        self.transport.network = Network::new(self.schedule.nodes);
+        self.recorders.timeline = Timeline::new(recording);
+        let has_landmarks = self.recorders.behaviours.landmarks.is_some();
+        self.recorders.behaviours = BehaviourRecorder::new(self.schedule.nodes);
+        self.recorders.behaviours.landmarks = has_landmarks.then(Box::default);
         for id in (0..self.processes.len()).map(NodeId::from_index) {
             self.order += 1;
             let process = self.process(id);

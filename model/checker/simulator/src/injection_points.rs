@@ -63,10 +63,10 @@ impl<N: Node> Simulator<'_, N> {
     /// Lists the effects of a node's event, before any of them is carried out.
     #[cold]
     pub(super) fn list_points(&mut self, node: NodeId) {
-        let is_over = self.quiesce.is_some()
-            || self.checks_availability
-            || self.trace.remarks.injection_points.len() >= POINTS_MAX;
-        let Some(mut recorder) = self.points.take_if(|_| !is_over) else { return };
+        let is_over = self.phase.quiesce.is_some()
+            || self.phase.checks_availability
+            || self.trace.remarks.feedback.injection_points.len() >= POINTS_MAX;
+        let Some(mut recorder) = self.recorders.points.take_if(|_| !is_over) else { return };
         if std::mem::replace(&mut recorder.instant, self.now) != self.now {
             recorder.earlier.clear();
         }
@@ -93,11 +93,11 @@ impl<N: Node> Simulator<'_, N> {
             for (effect, kind) in points {
                 let (role, at) = (self.process(node).role.name, self.now);
                 let point = InjectionPoint { node, role, at, effect, kind: kind.0, crash_point };
-                self.trace.remarks.injection_points.push(point);
+                self.trace.remarks.feedback.injection_points.push(point);
             }
         }
         self.process(node).io.effects = effects;
-        self.points = Some(recorder);
+        self.recorders.points = Some(recorder);
     }
 
     fn has_unsynced_cut(&self, recorder: &PointRecorder, node: NodeId) -> bool {
@@ -122,7 +122,7 @@ impl<N: Node> Simulator<'_, N> {
         let closes = closes.filter(|_| self.now.since(*last_input) >= QUIET_TIME_MIN / 10);
         if closes.is_some() || quiet >= QUIET_TIME_MIN {
             let scale = closes.is_none().then(|| quiet.as_millis().ilog2());
-            self.trace.remarks.injection_points.push(InjectionPoint {
+            self.trace.remarks.feedback.injection_points.push(InjectionPoint {
                 node,
                 role: self.processes[node.index()].role.name,
                 at: self.now,
@@ -216,7 +216,7 @@ impl<N: Node> Simulator<'_, N> {
         nth: u32,
     ) -> Option<(PointEffect, Seed)> {
         let peer = (to.index() < self.processes.len()).then_some(to);
-        let index = self.trace.remarks.injection_points.len();
+        let index = self.trace.remarks.feedback.injection_points.len();
         if segment.opens {
             return Some((PointEffect::Connection { to: peer? }, Seed(3)));
         }
@@ -235,7 +235,7 @@ impl<N: Node> Simulator<'_, N> {
         // The caller's latest data turns out to be a request.
         let [server, caller] = segment.ends;
         if let Some((_, index)) = recorder.last_data.remove(&[caller, server])
-            && let Some(point) = self.trace.remarks.injection_points.get_mut(index)
+            && let Some(point) = self.trace.remarks.feedback.injection_points.get_mut(index)
             && matches!(point.effect, PointEffect::Message { .. })
         {
             point.kind = kind.fork(1).0;

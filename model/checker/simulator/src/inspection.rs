@@ -144,20 +144,20 @@ impl<N: Node> Simulator<'_, N> {
         self.start_all_nodes();
         // Of the events of one time, the one that was queued first comes first.
         let stop = Time(inspection.at.0.saturating_add(1)).max(self.now);
-        self.stops_at = Some(stop);
+        self.mode.stops_at = Some(stop);
         self.enqueue(stop, Lane::Timeout, QueuedEvent::Wake);
         while self.end.is_none() {
             self.advance();
         }
         // From here on, faults neither begin nor end.
-        (self.end, self.stops_at, self.aborted) = (None, None, true);
+        (self.end, self.mode.stops_at, self.phase.aborted) = (None, None, true);
         result.get_or_init(|| self.inspect(inspection));
         self.trace
     }
 
     /// Ends a run that has reached the moment of its inspection.
     pub(super) fn stop_if_due(&mut self) {
-        if self.stops_at.is_some_and(|at| at <= self.now) {
+        if self.mode.stops_at.is_some_and(|at| at <= self.now) {
             self.end.get_or_insert(End::Open);
         }
     }
@@ -167,7 +167,8 @@ impl<N: Node> Simulator<'_, N> {
         let nodes = ids.iter().map(|id| self.inspect_files(*id, inspection));
         let mut nodes = nodes.collect::<Result<Vec<InspectedNode>, String>>()?;
         let Some(command) = &inspection.command else { return Ok(nodes) };
-        let operator = self.operator.ok_or("only the nodes of a target file can run commands")?;
+        let operator =
+            self.environment.operator.ok_or("only the nodes of a target file can run commands")?;
         for id in (0..self.processes.len()).map(NodeId::from_index) {
             self.process(id).pending_crash = None;
         }
@@ -219,7 +220,8 @@ impl<N: Node> Simulator<'_, N> {
         if let Some(folder) = inspection.folder.as_ref().map(|folder| folder.join(&name)) {
             let written = self.write_files(id, &folder);
             written.map_err(|error| format!("cannot write {}: {error}", folder.display()))?;
-            start_script = self.operator.and_then(|operator| operator.start_script(id, &folder));
+            start_script =
+                self.environment.operator.and_then(|operator| operator.start_script(id, &folder));
         }
         Ok(InspectedNode { id, name, state, lost, start_script, output: None })
     }

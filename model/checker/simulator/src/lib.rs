@@ -13,30 +13,24 @@
 #![allow(missing_docs, reason = "most public items are only for the other crates of Schism")]
 
 pub use clients::ClientRequests;
-use clients::Retries;
 pub use continuation::execute_continuation;
 use event_queue::{DeferredAction, Lane, MessageInTransit, Next, Queue, QueuedEvent};
 use invariants::guard_run;
-use log_capture::LogCapture;
-use network::{Network, NoiseSource};
 pub use panic_guard::catch_panic_text;
+use parts::{Clients, Environment, LoopGuard, Mode, Phase, Recorders, Transport};
 use process::Process;
 use quiesce::Quiesce;
-use run_state::StateTracker;
-use schism_core::fault::Fault;
 use schism_core::node::{Event, Io, Node};
 use schism_core::run_options::RunOptions;
 use schism_core::sabotage::Sabotage;
-use schism_core::schedule::{Action, RUN_TIME_MAX, Schedule};
+use schism_core::schedule::{RUN_TIME_MAX, Schedule};
 use schism_history::history::Moment;
 use schism_history::id::NodeId;
-use schism_history::seed::{Seed, StableHasher};
+use schism_history::seed::Seed;
 use schism_history::spec::Spec;
 use schism_history::time::Time;
 use schism_properties::judge::Property;
 use schism_properties::judge::replication::add_protocol_warnings;
-use schism_recording::behaviour::BehaviourRecorder;
-use schism_recording::configurations::Configurations;
 use schism_recording::landmark::{Cause, Origin};
 use schism_recording::trace::{Digest, End, Trace};
 use std::any::Any;
@@ -46,7 +40,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use step_plan::StepPlan;
-use timeline_recorder::Timeline;
 
 mod abstract_state;
 mod admin_requests;
@@ -79,6 +72,7 @@ pub mod open_run;
 mod operator;
 mod panic_guard;
 pub mod panic_site;
+mod parts;
 mod process;
 mod program_facts;
 mod programs;
@@ -117,8 +111,7 @@ pub use run_state::{
 pub use run_step::NOTE_NOT_TRIGGERED;
 pub use withholding::Delivery;
 
-#[doc(hidden)]
-pub use schism_base::invariant;
+use schism_base::invariant;
 pub use schism_core::ip_packet::{IpPacket, TcpFields};
 pub use schism_core::node::{Op, Ret};
 pub use schism_recording::trace::Recording;
@@ -182,10 +175,10 @@ impl<'a, N: Node> Nodes<'a, N> {
 
     fn simulator(self, schedule: &'a Schedule<Op<N>>, recording: Recording) -> Simulator<'a, N> {
         let mut simulator = Simulator::new(schedule, self.boot, recording);
-        simulator.harness = self.harness;
-        simulator.lag_tolerant = self.lag_tolerant;
-        simulator.operator = self.harness.and_then(Harness::operator);
-        simulator.points = self.options.lists_points.then(Box::default);
+        simulator.environment.harness = self.harness;
+        simulator.environment.lag_tolerant = self.lag_tolerant;
+        simulator.environment.operator = self.harness.and_then(Harness::operator);
+        simulator.recorders.points = self.options.lists_points.then(Box::default);
         simulator.processes.iter_mut().for_each(|process| process.io.host.options = self.options);
         simulator
     }
@@ -199,7 +192,7 @@ impl<'a, N: Node> Nodes<'a, N> {
         let is_watched = !N::CONTAINS_ESCAPES && self.harness.is_none();
         guard_run(schedule, || {
             let mut simulator = self.simulator(schedule, recording);
-            simulator.watch = Some(escapes::Watch::begin(is_watched, recording.events));
+            simulator.environment.watch = Some(escapes::Watch::begin(is_watched, recording.events));
             simulator.run(mode)
         })
     }
@@ -218,86 +211,26 @@ pub fn execute_sabotaged<N: Node>(
 /// The state of one run.
 struct Simulator<'a, N: Node> {
     schedule: &'a Schedule<Op<N>>,
-    boot: Boot<'a, N>,
-    harness: Option<&'a dyn Harness<N>>,
-    /// That of the harness, if it has one.
-    operator: Option<&'a dyn Operator<N>>,
-    /// See [`Nodes::lag_tolerant`].
-    lag_tolerant: &'a [Arc<dyn Property<N>>],
-    watch: Option<escapes::Watch>,
-    sabotage: Option<Sabotage>,
-    early_judge: Option<EarlyJudge<'a>>,
-    quiesce_steps: Option<&'a QuiesceSteps>,
-    /// See [`RunMode::SyncedSetUp`].
-    syncs_set_up: bool,
-    /// See [`RunMode::Withholding`].
-    withheld: Vec<Delivery>,
-    /// See [`RunMode::Inspected`].
-    stops_at: Option<Time>,
-    /// See [`RunMode::Captured`].
-    capture: Option<&'a RefCell<Capture>>,
     /// Seed of the nodes' random numbers.
     seed: Seed,
-    /// Seed of an additional latency for each link; `None` in all runs but continuations.
-    extra_latency: Option<Seed>,
     now: Time,
     /// Position of the current event in the total order of the run.
     order: u64,
-    /// Start of the current interval of length [`BUSY`], and the number of events before it.
-    event_window: (Time, u64),
-    standstill: Option<livelock::Standstill>,
-    exchange: Option<Box<livelock::Exchange>>,
-    events_max: u64,
     queue: Queue<QueuedEvent<N>>,
     processes: Vec<Process<N>>,
-    network: Network<MessageInTransit<N>>,
-    noise: Option<NoiseSource>,
     /// The cause of the current event.
     cause: Cause,
-    /// `None` if the schedule has no echo.
-    last_messages: Option<echo::LastMessages<N>>,
     plan: StepPlan,
-    quiesce: Option<Quiesce<N>>,
-    /// Whether a step `available` runs.
-    checks_availability: bool,
-    /// Whether an unmet expectation has ended all faults for good.
-    aborted: bool,
-    /// Whether a program has asked for a quiet period, which still lasts.
-    suspends_faults: bool,
-    /// Whether events happen only when a step picks them by hand.
-    manual: bool,
     end: Option<End>,
-    digest: StableHasher,
     /// The record of the run so far. `finish` adds what is known only at the end.
     trace: Trace<N>,
-    /// `None` unless every event is recorded.
-    log_capture: Option<LogCapture>,
-    requests: ClientRequests,
-    /// Requests that are sent more than once.
-    retries: Retries,
-    replies: lost_replies::LostReplies,
-    wake_ups: wake_ups::WakeUps,
-
-    /// Whether any node has reported which members it knows.
-    reports_members: bool,
-    configurations: Configurations,
-    /// `None` until a program reports a fact.
-    fact_reader: Option<Box<schism_recording::fact_reader::FactReader>>,
-    behaviours: BehaviourRecorder,
-    /// `None` unless the run lists its injection points.
-    points: Option<Box<injection_points::PointRecorder>>,
-    /// A digest of each sighting so far.
-    sighted: std::collections::BTreeSet<u64>,
-    /// For each node, life and file. Only programs that a search may watch have them.
-    unsynced: std::collections::BTreeMap<(NodeId, u32, usize), programs::UnsyncedPages>,
-    timeline: Timeline,
-    /// Whether the schedule has expectations. If not, the trace has none either.
-    has_expectations: bool,
-    /// Number of requests that loads and steps `available` have sent so far.
-    load_requests: u64,
-    /// Digests by which the model explorer and manual sessions recognise equal states; `None` in
-    /// all other runs.
-    state_tracker: Option<Box<StateTracker>>,
+    environment: Environment<'a, N>,
+    mode: Mode<'a>,
+    loops: LoopGuard,
+    transport: Transport<N>,
+    phase: Phase<N>,
+    clients: Clients,
+    recorders: Recorders,
 }
 
 /// Maximum number of events within [`BUSY`]. Beyond it, the cluster is assumed to be in an endless
@@ -312,84 +245,58 @@ const RUN_EVENTS_MAX: u64 = 5_000_000;
 impl<'a, N: Node> Simulator<'a, N> {
     fn new(schedule: &'a Schedule<Op<N>>, boot: Boot<'a, N>, recording: Recording) -> Self {
         let timing = &schedule.timing;
-        // Noise hits any message, so it needs a claim for all nodes.
-        let is_allowed =
-            |kind| schedule.claim.includes(kind) && schedule.claim.roles(kind).next().is_none();
         let gauges = recording.gauges || schedule.expects_gauges();
         let recording = Recording { gauges, ..recording };
-        let mut actions = schedule.steps.iter().map(|step| &step.action);
         let mut trace = Trace::new(recording);
         trace.remarks.link_latency = timing.latency + schedule.claim.regions.latency;
         trace.facts.reserve(room_for_facts(schedule.nodes));
         Simulator {
             schedule,
-            boot,
-            harness: None,
-            operator: None,
-            lag_tolerant: &[],
-            watch: None,
-            sabotage: None,
-            early_judge: None,
-            quiesce_steps: None,
-            syncs_set_up: false,
-            withheld: Vec::new(),
-            stops_at: None,
-            capture: None,
             seed: schedule.seed,
-            extra_latency: None,
             now: Time::ZERO,
             order: 0,
-            event_window: (Time::ZERO, 0),
-            standstill: None,
-            exchange: None,
-            events_max: RUN_EVENTS_MAX,
             queue: Queue::new(),
             processes: new_processes(schedule, recording),
-            network: Network::new(schedule.nodes),
-            noise: NoiseSource::new(schedule.noise, is_allowed, timing),
             cause: Cause::default(),
-            last_messages: actions
-                .any(|action| matches!(action, Action::Fault(Fault::Echo { .. })))
-                .then(Default::default),
             plan: StepPlan::new(schedule, false),
-            quiesce: None,
-            checks_availability: false,
-            aborted: false,
-            suspends_faults: false,
-            manual: false,
             end: None,
-            digest: StableHasher::new(0),
             trace,
-            log_capture: recording.events.then(LogCapture::begin),
-            requests: ClientRequests::default(),
-            retries: Retries::default(),
-            replies: lost_replies::LostReplies::default(),
-            wake_ups: wake_ups::WakeUps::default(),
-
-            reports_members: false,
-            configurations: Configurations::default(),
-            fact_reader: None,
-            behaviours: BehaviourRecorder::new(schedule.nodes),
-            points: None,
-            sighted: std::collections::BTreeSet::new(),
-            unsynced: std::collections::BTreeMap::new(),
-            timeline: Timeline::new(recording),
-            has_expectations: schedule.has_expectations(),
-            load_requests: 0,
-            state_tracker: None,
+            environment: Environment {
+                boot,
+                harness: None,
+                operator: None,
+                lag_tolerant: &[],
+                watch: None,
+            },
+            mode: Mode::default(),
+            loops: LoopGuard {
+                event_window: (Time::ZERO, 0),
+                standstill: None,
+                exchange: None,
+                events_max: RUN_EVENTS_MAX,
+            },
+            transport: Transport::new(schedule),
+            phase: Phase {
+                quiesce: None,
+                checks_availability: false,
+                aborted: false,
+                suspends_faults: false,
+            },
+            clients: Clients::default(),
+            recorders: Recorders::new(schedule, recording),
         }
     }
 
     fn run(mut self, mode: RunMode<'a>) -> Trace<N> {
         match mode {
             RunMode::Whole => {}
-            RunMode::Quiescing(steps) => self.quiesce_steps = Some(steps),
-            RunMode::EndingEarly(judge) => self.early_judge = Some(judge),
-            RunMode::UpTo(events) => self.events_max = self.events_max.min(events),
-            RunMode::Sabotaged(sabotage) => self.sabotage = Some(sabotage),
-            RunMode::SyncedSetUp => self.syncs_set_up = true,
-            RunMode::Withholding(messages) => self.withheld = messages.to_vec(),
-            RunMode::Captured(capture) => self.capture = Some(capture),
+            RunMode::Quiescing(steps) => self.mode.quiesce_steps = Some(steps),
+            RunMode::EndingEarly(judge) => self.mode.early_judge = Some(judge),
+            RunMode::UpTo(events) => self.loops.events_max = self.loops.events_max.min(events),
+            RunMode::Sabotaged(sabotage) => self.mode.sabotage = Some(sabotage),
+            RunMode::SyncedSetUp => self.mode.syncs_set_up = true,
+            RunMode::Withholding(messages) => self.mode.withheld = messages.to_vec(),
+            RunMode::Captured(capture) => self.mode.capture = Some(capture),
             RunMode::Inspected(what, result) => return self.run_inspected(what, result),
             RunMode::Continuation { last, seed } => return self.continue_after(last, seed),
         }
@@ -406,21 +313,21 @@ impl<'a, N: Node> Simulator<'a, N> {
     }
 
     fn start_all_nodes(&mut self) {
-        if let Some(harness) = self.harness {
+        if let Some(harness) = self.environment.harness {
             self.set_up(harness);
         } else {
             for index in 0..self.processes.len() {
                 self.start(NodeId::from_index(index), None);
             }
         }
-        self.wake_ups = wake_ups::WakeUps::of(self.schedule);
+        self.transport.wake_ups = wake_ups::WakeUps::of(self.schedule);
         self.update_fault_timeline();
     }
 
     /// The next queued event; `None` while events are picked by hand.
     #[inline]
     fn next_event(&self) -> Option<Next> {
-        if self.manual { None } else { self.queue.next() }
+        if self.mode.manual { None } else { self.queue.next() }
     }
 
     /// Advances the run by one step, one event, or the start of the quiesce phase, whichever is due
@@ -428,8 +335,9 @@ impl<'a, N: Node> Simulator<'a, N> {
     fn advance(&mut self) {
         let next = self.next_event();
         let step = self.plan.next_time();
-        let quiesce_at = if self.quiesce.is_none() { Some(self.fault_phase_end()) } else { None };
-        let (step, quiesce_at) = match self.operator {
+        let quiesce_at =
+            if self.phase.quiesce.is_none() { Some(self.fault_phase_end()) } else { None };
+        let (step, quiesce_at) = match self.environment.operator {
             Some(operator) => self.hold_for_operator(operator, step, quiesce_at),
             None => (step, quiesce_at),
         };
@@ -460,10 +368,10 @@ impl<'a, N: Node> Simulator<'a, N> {
     fn run_queued_event(&mut self, next: Next, deadlines: [Option<Time>; 2]) {
         if let Some(event) = self.queue.take_next(next) {
             self.count_event();
-            if self.operator.is_some() {
+            if self.environment.operator.is_some() {
                 self.announce_quiet_time(&event, deadlines);
             }
-            if let Some(steps) = self.quiesce_steps {
+            if let Some(steps) = self.mode.quiesce_steps {
                 self.count_quiesce_step(steps, &event);
             }
             if self.end.is_none() {
@@ -476,15 +384,15 @@ impl<'a, N: Node> Simulator<'a, N> {
     #[inline]
     fn count_event(&mut self) {
         self.trace.counts.events += 1;
-        if self.now.since(self.event_window.0) >= BUSY {
-            self.event_window = (self.now, self.trace.counts.events);
+        if self.now.since(self.loops.event_window.0) >= BUSY {
+            self.loops.event_window = (self.now, self.trace.counts.events);
             self.watch_flood();
         }
-        if self.trace.counts.events - self.event_window.1 > BUSY_EVENTS_MAX {
+        if self.trace.counts.events - self.loops.event_window.1 > BUSY_EVENTS_MAX {
             let what = format!("{BUSY_EVENTS_MAX} events happened within {} s", BUSY.as_secs());
             self.end = Some(End::Runaway { node: None, what });
-        } else if self.trace.counts.events > self.events_max {
-            let what = format!("it had {} events by {}", self.events_max, self.now);
+        } else if self.trace.counts.events > self.loops.events_max {
+            let what = format!("it had {} events by {}", self.loops.events_max, self.now);
             self.end = Some(End::LimitReached { what });
         } else if self.now > Time::ZERO + RUN_TIME_MAX {
             let what = format!("it lasted {} s", RUN_TIME_MAX.as_secs());
@@ -495,7 +403,7 @@ impl<'a, N: Node> Simulator<'a, N> {
     fn dispatch(&mut self, event: QueuedEvent<N>) {
         match event {
             QueuedEvent::Deliver(message)
-                if !self.withheld.is_empty() && self.withholds(&message) => {}
+                if !self.mode.withheld.is_empty() && self.withholds(&message) => {}
             QueuedEvent::Deliver(message) => self.deliver(message),
             QueuedEvent::Timer { node, incarnation, id, due } => {
                 self.cause = Cause::new(Origin::Timer);
@@ -528,9 +436,9 @@ impl<'a, N: Node> Simulator<'a, N> {
     /// Runs a deferred action of a step. In the quiesce phase, only delayed syncs and supervisors still
     /// act. After an abort, faults do not continue, nor do restarts during a step `available`.
     fn run_deferred(&mut self, action: DeferredAction) {
-        self.trace.remarks.idle.restart(self.now);
+        self.trace.remarks.symptoms.idle.restart(self.now);
         if !matches!(action, DeferredAction::SendLoadRequest { .. }) {
-            self.timeline.mark_changed();
+            self.recorders.timeline.mark_changed();
         }
         match action {
             DeferredAction::MakeDurable { node, incarnation, file, upto } => {
@@ -539,12 +447,12 @@ impl<'a, N: Node> Simulator<'a, N> {
                 }
             }
             DeferredAction::Supervise { node } => self.supervise(node),
-            _ if self.quiesce.is_some() => {}
+            _ if self.phase.quiesce.is_some() => {}
             DeferredAction::SendLoadRequest { step, nth } => self.send_load_request(step, nth),
             DeferredAction::CheckAbort { entry } => self.check_abort(entry),
-            _ if self.aborted => {}
+            _ if self.phase.aborted => {}
             DeferredAction::CrashAgain { .. } | DeferredAction::RollingRestart { .. }
-                if self.checks_availability || self.suspends_faults => {}
+                if self.phase.checks_availability || self.phase.suspends_faults => {}
             DeferredAction::EndMachineFault { node, step } => self.end_machine_fault(node, step),
             DeferredAction::ChangeClockSpeed { node, step, nth } => {
                 self.continue_clock_fault(node, step, nth);
@@ -570,7 +478,7 @@ impl<'a, N: Node> Simulator<'a, N> {
     fn finish(mut self) -> Trace<N> {
         add_protocol_warnings(&mut self.trace, self.schedule.nodes, self.now);
         self.finish_warnings();
-        if let Some(watch) = self.watch.take() {
+        if let Some(watch) = self.environment.watch.take() {
             let uses_disk = self.processes.iter().any(|it| !it.io.stored_files.is_empty());
             watch.report(&mut self.trace.remarks, &self.trace.counts, uses_disk);
         }
@@ -579,7 +487,7 @@ impl<'a, N: Node> Simulator<'a, N> {
                 <N::Spec as schism_history::Spec>::describe_initial_state(self.schedule.seed);
             self.trace.remarks.notes.extend(state.map(|state| ("initially", state)));
         }
-        if let Some(steps) = self.quiesce_steps {
+        if let Some(steps) = self.mode.quiesce_steps {
             steps
                 .files
                 .replace(self.processes.iter().map(|it| it.io.stored_files.describe()).collect());
@@ -589,22 +497,22 @@ impl<'a, N: Node> Simulator<'a, N> {
         let (fault_timeline, stable_leaders) = self.finish_timeline();
         let dependencies = self.processes.iter().filter(|process| !process.serves_clients);
         // The roles of a target file are no part of the record.
-        let dependencies = dependencies.filter(|_| self.operator.is_none());
+        let dependencies = dependencies.filter(|_| self.environment.operator.is_none());
         let dependencies = dependencies.map(|process| (process.io.id, process.role.name)).collect();
         let mut trace = Trace {
             dependencies,
-            digest: Digest(self.digest.finish()),
+            digest: Digest(self.recorders.digest.finish()),
             steps: self.plan.finish(),
             stable_leaders,
             fault_timeline,
             // The run loop stops only once `end` is set.
             end: self.end.unwrap_or(End::Open),
             ended,
-            behaviours: self.behaviours.finish(),
-            links: self.network.counts(),
+            behaviours: self.recorders.behaviours.finish(),
+            links: self.transport.network.counts(),
             ..self.trace
         };
-        if let Some(harness) = self.harness {
+        if let Some(harness) = self.environment.harness {
             harness.finish(&mut trace);
         }
         warnings::excuse_slowed_computation(&mut trace.end, &mut trace.remarks);

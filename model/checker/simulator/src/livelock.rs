@@ -87,15 +87,18 @@ impl<N: Node> Simulator<'_, N> {
     /// Called about once in each virtual second.
     #[cold]
     pub(super) fn watch_flood(&mut self) {
-        if self.harness.is_none() || self.quiesce.is_none() || !self.ends_livelocks() {
+        if self.environment.harness.is_none()
+            || self.phase.quiesce.is_none()
+            || !self.ends_livelocks()
+        {
             return;
         }
         let now = Standstill { since: self.now, sent: self.trace.counts.sent };
-        let first = *self.standstill.get_or_insert(now);
+        let first = *self.loops.standstill.get_or_insert(now);
         let operations = self.trace.history.operations.iter().rev();
         let recent = operations.take_while(|it| it.invoked.time >= first.since);
         if recent.clone().any(|it| matches!(it.outcome, Outcome::Ok(_))) {
-            self.standstill = Some(now);
+            self.loops.standstill = Some(now);
             return;
         }
         // An idle time before the first request does not count.
@@ -107,20 +110,20 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Called for each message that arrives after all faults have ended.
     pub(super) fn watch_exchange(&mut self, message: &MessageInTransit<N>) {
-        let behind_at = self.quiesce.as_ref().and_then(super::Quiesce::behind_at);
+        let behind_at = self.phase.quiesce.as_ref().and_then(super::Quiesce::behind_at);
         let Some(behind_at) = behind_at.filter(|_| {
             self.processes.iter().all(|it| it.timers.is_empty())
-                && self.state_tracker.is_none()
+                && self.mode.state_tracker.is_none()
                 && self.ends_livelocks()
         }) else {
-            self.exchange = None;
+            self.loops.exchange = None;
             return;
         };
         let MessageInTransit { from, to, body, .. } = message;
         let (now, facts) = (self.now, &self.trace.facts);
         // A node that looks at its clock may be waiting for a deadline.
         let reads_clock = self.processes[to.index()].io.read_clock.take();
-        let exchange = self.exchange.get_or_insert_default();
+        let exchange = self.loops.exchange.get_or_insert_default();
         if exchange.distinct.len() > DISTINCT_MAX {
             exchange.distinct.clear();
         }

@@ -86,7 +86,7 @@ impl<N: Node> Simulator<'_, N> {
             Caller::AnyNode => None,
             Caller::Node(node) => Some(self.resolve(node)?),
             Caller::Clients => {
-                self.operator.ok_or("only the clients of a target file have links")?;
+                self.environment.operator.ok_or("only the clients of a target file have links")?;
                 Some(NodeId::from_index(self.processes.len()))
             }
             _ => unreachable!(),
@@ -112,7 +112,11 @@ impl<N: Node> Simulator<'_, N> {
                 matches: 0,
             });
         }
-        self.replies.waiting.push(WaitingStep { step, link: [server, caller], what: what.clone() });
+        self.transport.replies.waiting.push(WaitingStep {
+            step,
+            link: [server, caller],
+            what: what.clone(),
+        });
         Ok(server.map_or(FaultStart::LaterAnywhere, FaultStart::Later))
     }
 
@@ -129,12 +133,17 @@ impl<N: Node> Simulator<'_, N> {
         segment: Segment,
     ) -> bool {
         segment.reply > 0
-            && match self.operator {
+            && match self.environment.operator {
                 Some(operator) if self.is_operator(caller) => operator.is_answer(body),
                 _ => {
                     caller.index() < self.processes.len()
-                        && !self.network.links.is_cut(server, caller)
-                        && self.replies.cuts.iter().all(|cut| cut.link != [server, caller])
+                        && !self.transport.network.links.is_cut(server, caller)
+                        && self
+                            .transport
+                            .replies
+                            .cuts
+                            .iter()
+                            .all(|cut| cut.link != [server, caller])
                 }
             }
     }
@@ -146,10 +155,10 @@ impl<N: Node> Simulator<'_, N> {
         body: &N::Message,
         is_selected: impl Fn(&WaitingStep) -> bool,
     ) -> Option<(usize, ReplyLoss)> {
-        self.replies.waiting.first()?;
+        self.transport.replies.waiting.first()?;
         let (request, is_for_node) = (self.kind_of_request(link, body), !self.is_operator(link[1]));
         let mut due = None;
-        for (index, waiting) in self.replies.waiting.iter_mut().enumerate() {
+        for (index, waiting) in self.transport.replies.waiting.iter_mut().enumerate() {
             if is_selected(waiting)
                 && waiting.link[0].is_none_or(|server| server == link[0])
                 && waiting.link[1].map_or(is_for_node, |caller| caller == link[1])
@@ -164,7 +173,7 @@ impl<N: Node> Simulator<'_, N> {
                 }
             }
         }
-        let WaitingStep { step, what, .. } = self.replies.waiting.remove(due?);
+        let WaitingStep { step, what, .. } = self.transport.replies.waiting.remove(due?);
         self.plan.record(step).node = Some(link[0]);
         self.plan.extend(self.now);
         self.mark_effective(step);
@@ -223,7 +232,8 @@ impl<N: Node> Simulator<'_, N> {
         self.record_split_write(Some(link[0]), link[1], segment);
         if self.is_reply(link, &body, segment) {
             self.note_reply(link, &body, segment);
-            let may_pause = !self.replies.waiting.is_empty() && self.may_go_down(link[0]).is_ok();
+            let may_pause =
+                !self.transport.replies.waiting.is_empty() && self.may_go_down(link[0]).is_ok();
             let is_selected = |it: &WaitingStep| match it.what.loss {
                 ReplyLoss::Pause(_) => may_pause,
                 loss => loss != ReplyLoss::Crash,
@@ -239,7 +249,7 @@ impl<N: Node> Simulator<'_, N> {
         }
         // The clients share their machine with the operator, so only their connection is cut.
         let is_hit = |cut: &Cut| cut.ends == segment.ends && self.now < cut.until;
-        if self.is_operator(link[1]) && self.replies.cuts.iter().any(is_hit) {
+        if self.is_operator(link[1]) && self.transport.replies.cuts.iter().any(is_hit) {
             self.capture_lost_reply(link, &body, LossCause::Cut);
             return None;
         }
@@ -254,7 +264,7 @@ impl<N: Node> Simulator<'_, N> {
         lasts: Duration,
     ) {
         let (until, events) = (self.now + lasts, self.trace.counts.events);
-        self.replies.cuts.push(Cut { step, loss, link, ends: reply.ends, until, events });
+        self.transport.replies.cuts.push(Cut { step, loss, link, ends: reply.ends, until, events });
         if let ReplyLoss::Pause(_) = loss {
             self.pause(link[0]);
         }
@@ -274,7 +284,7 @@ impl<N: Node> Simulator<'_, N> {
 
     #[inline]
     pub(super) fn is_cut_at_reply(&self, link: [NodeId; 2]) -> bool {
-        self.replies.cuts.iter().any(|cut| cut.link == link && !keeps_messages(cut.loss))
+        self.transport.replies.cuts.iter().any(|cut| cut.link == link && !keeps_messages(cut.loss))
     }
 
     /// Ends the cut of a connection that its caller gives up with this message. The cut has then outlasted the caller's
@@ -282,7 +292,9 @@ impl<N: Node> Simulator<'_, N> {
     #[inline]
     pub(super) fn end_cut_at_close(&mut self, body: &N::Message) {
         if let Some(Segment { ends: [caller, server], closes: true, .. }) = N::tcp_segment(body) {
-            while let Some(cut) = self.replies.cuts.iter().find(|it| it.ends == [server, caller]) {
+            while let Some(cut) =
+                self.transport.replies.cuts.iter().find(|it| it.ends == [server, caller])
+            {
                 self.end_link_fault(cut.step);
             }
         }
@@ -290,8 +302,11 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Forgets the cut of a step, if it has one, and leaves the caller time to react.
     pub(super) fn forget_cut(&mut self, step: usize) {
-        let Some(index) = self.replies.cuts.iter().position(|cut| cut.step == step) else { return };
-        let Cut { loss, link: [server, caller], .. } = self.replies.cuts.remove(index);
+        let Some(index) = self.transport.replies.cuts.iter().position(|cut| cut.step == step)
+        else {
+            return;
+        };
+        let Cut { loss, link: [server, caller], .. } = self.transport.replies.cuts.remove(index);
         if keeps_messages(loss) {
             // Ignore the error: another step may have released the link.
             let release = Fault::Release { from: server.into(), to: caller.into() };
@@ -301,18 +316,18 @@ impl<N: Node> Simulator<'_, N> {
             self.resume(server);
         }
         self.plan.extend(self.now);
-        self.timeline.mark_changed();
+        self.recorders.timeline.mark_changed();
     }
 
     pub(super) fn has_cut(&self, step: usize) -> bool {
-        self.replies.cuts.iter().any(|cut| cut.step == step)
+        self.transport.replies.cuts.iter().any(|cut| cut.step == step)
     }
 
     /// The time at which the quiesce phase may begin.
     #[inline]
     pub(super) fn fault_phase_end(&self) -> Time {
         let is_awaited = |cut: &&Cut| self.trace.counts.events < cut.events + CUT_EVENTS_MAX;
-        let ends = self.replies.cuts.iter().filter(is_awaited).map(|cut| cut.until);
+        let ends = self.transport.replies.cuts.iter().filter(is_awaited).map(|cut| cut.until);
         ends.fold(self.plan.fault_phase_end(), Time::max)
     }
 

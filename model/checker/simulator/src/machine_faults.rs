@@ -117,7 +117,7 @@ impl<N: Node> Simulator<'_, N> {
 
     pub(crate) fn write_back(&mut self, node: &Target) -> Result<FaultStart, NoEffectReason> {
         let id = self.resolve(node)?;
-        self.unsynced.retain(|(owner, ..), _| *owner != id);
+        self.recorders.unsynced.retain(|(owner, ..), _| *owner != id);
         if !self.process(id).io.stored_files.mark_all_synced() {
             return Err(format!("{id} has no unsynced data"));
         }
@@ -245,7 +245,7 @@ impl<N: Node> Simulator<'_, N> {
 
     pub(crate) fn end_machine_fault(&mut self, id: NodeId, step: usize) {
         let process = self.process(id);
-        process.io.host.late_wake.take_if(|(began, _)| *began == step);
+        process.io.host.wake_up.late_wake.take_if(|(began, _)| *began == step);
         if let Some(slow_node) = &mut process.slow_node {
             slow_node.event_delay.take_if(|(_, began)| *began == step);
             slow_node.sync_delay.take_if(|(_, began)| *began == step);
@@ -272,7 +272,7 @@ impl<N: Node> Simulator<'_, N> {
             (slow_node.event_delay, slow_node.sync_delay, slow_node.lying_syncs) =
                 (None, None, None);
         }
-        process.io.host.late_wake = None;
+        process.io.host.wake_up.late_wake = None;
         if process.clock.step.take().is_some() {
             process.clock.run_at(100, now);
             self.requeue_timers(id);

@@ -26,9 +26,13 @@ impl<N: Node> Simulator<'_, N> {
         manual_step: &ManualStep,
     ) -> Result<FaultStart, NoEffectReason> {
         match manual_step {
-            ManualStep::Begin if self.manual => return Err("manual mode is already on".to_owned()),
-            ManualStep::Begin => self.manual = true,
-            ManualStep::End if !self.manual => return Err("manual mode is already off".to_owned()),
+            ManualStep::Begin if self.mode.manual => {
+                return Err("manual mode is already on".to_owned());
+            }
+            ManualStep::Begin => self.mode.manual = true,
+            ManualStep::End if !self.mode.manual => {
+                return Err("manual mode is already off".to_owned());
+            }
             ManualStep::End => self.end_manual_mode(),
             ManualStep::Next { events } => {
                 return self.next_events((*events).min(ManualStep::NEXT_MAX));
@@ -65,7 +69,7 @@ impl<N: Node> Simulator<'_, N> {
                 return Ok(FaultStart::Now(Some(id)));
             }
             ManualStep::GiveUp { client } => {
-                let open = self.requests.waiting_operations(*client).next();
+                let open = self.clients.requests.waiting_operations(*client).next();
                 let operation = open.ok_or_else(|| format!("{client} has no open request"))?;
                 self.order += 1;
                 self.complete_operation(operation, Outcome::Unknown, None);
@@ -77,8 +81,8 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Ends manual mode: events happen by themselves again.
     pub(crate) fn end_manual_mode(&mut self) {
-        self.manual = false;
-        self.timeline.mark_changed();
+        self.mode.manual = false;
+        self.recorders.timeline.mark_changed();
         // Events that are overdue happen now, in an order that does not depend on when they were
         // queued.
         self.queue.reorder(QueuedEvent::rank);

@@ -24,11 +24,11 @@ impl<N: Node> Simulator<'_, N> {
     pub(crate) fn send(&mut self, from: NodeId, to: NodeId, body: N::Message, key: u64) {
         let Some(body) = self.intercept([from, to], body) else { return };
         self.capture_sent([from, to], &body, key);
-        if let Some(operator) = self.operator.filter(|_| self.is_operator(to)) {
+        if let Some(operator) = self.environment.operator.filter(|_| self.is_operator(to)) {
             return operator.receive(from, body, self.now);
         }
         self.trace.counts.sent += 1;
-        self.trace.remarks.idle.count_message(from, self.now);
+        self.trace.remarks.symptoms.idle.count_message(from, self.now);
         let sent = self.order;
         if to.0 == 0 || to.index() >= self.processes.len() {
             self.record(Some(sent), Some(from), || {
@@ -44,16 +44,16 @@ impl<N: Node> Simulator<'_, N> {
         let (mut fate, step) = if self.is_cut_at_reply([from, to]) {
             (Fate::Cut, None)
         } else {
-            self.network.fate(from, to)
+            self.transport.network.fate(from, to)
         };
         if let Some(step) = step {
             self.mark_effective(step);
         }
-        if let Some(noise) = self.noise
-            && !self.suspends_faults
+        if let Some(noise) = self.transport.noise
+            && !self.phase.suspends_faults
             && !matches!(fate, Fate::Cut)
         {
-            let nth = self.network.count_sent_now(from, to, self.now);
+            let nth = self.transport.network.count_sent_now(from, to, self.now);
             if step.is_none()
                 && matches!(fate, Fate::Passes)
                 && let Some(fault) = noise.fault_for(key)
@@ -79,10 +79,12 @@ impl<N: Node> Simulator<'_, N> {
         self.set_identity_from(key, from, key);
         self.record_message_content(key, from, to);
         match fate {
-            Fate::Passes if self.network.has_no_link_faults() => self.schedule_delivery(message, 0),
+            Fate::Passes if self.transport.network.has_no_link_faults() => {
+                self.schedule_delivery(message, 0)
+            }
             Fate::Passes => self.enter_link(message, 0),
             Fate::Cut => self.count_lost(&message, LossCause::Cut),
-            Fate::Held => self.network.hold_message(from, to, message),
+            Fate::Held => self.transport.network.hold_message(from, to, message),
             Fate::Hit(fault) => self.apply_message_fault(message, fault),
         }
     }
@@ -100,7 +102,9 @@ impl<N: Node> Simulator<'_, N> {
                 self.enter_link(message, 0);
                 self.enter_link(copy, micros(by));
             }
-            MessageFault::Reordered => self.network.hold_until_overtaken(from, to, message),
+            MessageFault::Reordered => {
+                self.transport.network.hold_until_overtaken(from, to, message)
+            }
             MessageFault::Corrupted(bit) => {
                 match panic_guard::catch_panic(|| N::corrupt(&message.body, bit)) {
                     Ok(Some(body)) => {
@@ -118,16 +122,18 @@ impl<N: Node> Simulator<'_, N> {
     /// Passes a message through the temporary faults of its link. `delay` is the delay so far, in
     /// microseconds.
     pub(super) fn enter_link(&mut self, mut message: MessageInTransit<N>, mut delay: u64) {
-        let link = self.network.link(message.from, message.to);
-        for index in 0..self.network.link_faults.len() {
-            if self.network.link_faults[index].link != link {
+        let link = self.transport.network.link(message.from, message.to);
+        for index in 0..self.transport.network.link_faults.len() {
+            if self.transport.network.link_faults[index].link != link {
                 continue;
             }
-            let (step, what) =
-                (self.network.link_faults[index].step, self.network.link_faults[index].what);
+            let (step, what) = (
+                self.transport.network.link_faults[index].step,
+                self.transport.network.link_faults[index].what,
+            );
             let key = Seed(message.key).fork(self.plan.key(step));
             let now = self.now;
-            match self.network.link_faults[index].admit(message, delay, key, now) {
+            match self.transport.network.link_faults[index].admit(message, delay, key, now) {
                 Admission::Passes(passed, total_delay) => {
                     (message, delay) = (passed, total_delay);
                     if matches!(what, LinkFault::Late { .. }) {
@@ -157,20 +163,21 @@ impl<N: Node> Simulator<'_, N> {
         let extra = self.extra_latency(message.from, message.to);
         let distance = self.schedule.claim.region_latency(message.from, message.to);
         let mut latency = self.schedule.timing.latency;
-        if let Some(harness) = self.harness {
+        if let Some(harness) = self.environment.harness {
             latency = harness.latency(latency, &mut Seed(message.key).draws());
         }
         let at = self.now + latency + distance;
         let at = Time(at.0.saturating_add(delay).saturating_add(extra));
-        if self.sabotage == Some(Sabotage::EveryMessageTwice) && self.has_room_for_duplicate() {
+        if self.mode.sabotage == Some(Sabotage::EveryMessageTwice) && self.has_room_for_duplicate()
+        {
             let copy = message.duplicate();
             self.enqueue(at, Lane::Message, QueuedEvent::Deliver(copy));
             self.trace.counts.broken_guarantees += 1;
         }
         let (from, to) = (message.from, message.to);
         self.enqueue(at, Lane::Message, QueuedEvent::Deliver(message));
-        if self.network.has_overtaken() {
-            for overtaken in self.network.take_overtaken(from, to) {
+        if self.transport.network.has_overtaken() {
+            for overtaken in self.transport.network.take_overtaken(from, to) {
                 self.enqueue(at, Lane::Message, QueuedEvent::Deliver(overtaken));
             }
         }
@@ -189,7 +196,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Sends the first message in the queue of a link with limited bandwidth.
     pub(crate) fn send_queued(&mut self, step: usize) {
         let now = self.now;
-        let found = self.network.link_faults.iter_mut().find(|state| state.step == step);
+        let found = self.transport.network.link_faults.iter_mut().find(|state| state.step == step);
         let Some((first, next)) = found.map(|state| state.pop_queued(now)) else { return };
         if let Some((message, delay)) = first {
             self.schedule_delivery(message, delay);
@@ -202,9 +209,9 @@ impl<N: Node> Simulator<'_, N> {
     /// Ends a temporary fault of a link. Messages in its queue are sent at once.
     pub(crate) fn end_link_fault(&mut self, step: usize) {
         self.forget_cut(step);
-        let index = self.network.link_faults.iter().position(|state| state.step == step);
+        let index = self.transport.network.link_faults.iter().position(|state| state.step == step);
         if let Some(index) = index {
-            for (message, delay) in self.network.link_faults.remove(index).into_queue() {
+            for (message, delay) in self.transport.network.link_faults.remove(index).into_queue() {
                 self.schedule_delivery(message, delay);
             }
         }
@@ -213,8 +220,8 @@ impl<N: Node> Simulator<'_, N> {
     /// Lets flapping links fail or recover, and schedules the next change until the fault ends.
     pub(crate) fn toggle_flap(&mut self, step: usize, every: Duration, until: Time) {
         if self.now >= until {
-            self.network.links.end_flap(step);
-        } else if self.network.links.toggle_flap(step) {
+            self.transport.network.links.end_flap(step);
+        } else if self.transport.network.links.toggle_flap(step) {
             self.schedule_flap(step, every, until);
         }
     }
@@ -228,7 +235,7 @@ impl<N: Node> Simulator<'_, N> {
     pub(crate) fn deliver(&mut self, message: MessageInTransit<N>) {
         let MessageInTransit { from, to, key, sent, cause, .. } = message;
         self.end_cut_at_close(&message.body);
-        let lost = if self.network.links.is_cut(from, to) {
+        let lost = if self.transport.network.links.is_cut(from, to) {
             Some((LossCause::Cut, "was cut off on the way"))
         } else if self.process(to).is_down() {
             Some((LossCause::ReceiverDown, "found its receiver down"))
@@ -250,15 +257,15 @@ impl<N: Node> Simulator<'_, N> {
         self.trace.counts.delivered += 1;
         self.capture_fate(&message, None);
         self.keep_for_echo(&message);
-        if self.quiesce.is_some() {
+        if self.phase.quiesce.is_some() {
             self.watch_exchange(&message);
         }
         let body = message.body;
         self.cause = cause;
-        if let Some(recorder) = &mut self.behaviours.landmarks {
+        if let Some(recorder) = &mut self.recorders.behaviours.landmarks {
             recorder.message = Seed(0).fork_by_hash((cause, std::mem::discriminant(&body))).0;
         }
-        if let Some(recorder) = &mut self.points {
+        if let Some(recorder) = &mut self.recorders.points {
             recorder.message = (self.order, Seed(0).fork_by_hash(std::mem::discriminant(&body)).0);
         }
         if self.records_events()
@@ -273,7 +280,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Counts a message that will never arrive.
     pub(crate) fn count_lost(&mut self, message: &MessageInTransit<N>, cause: LossCause) {
         self.capture_fate(message, Some(cause));
-        self.network.count_lost(message.from, message.to, cause);
+        self.transport.network.count_lost(message.from, message.to, cause);
         self.trace.counts.lost[cause as usize] += 1;
     }
 
@@ -319,14 +326,19 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Cuts, holds or restores links.
     fn change_links(&mut self, step: usize, fault: &Fault) -> Result<FaultStart, NoEffectReason> {
-        let node =
-            self.network.links.apply(step, fault, &|target| self.processes.resolve(target))?;
+        let node = self
+            .transport
+            .network
+            .links
+            .apply(step, fault, &|target| self.processes.resolve(target))?;
         match fault {
             Fault::Flap { every, lasts, .. } => {
                 self.schedule_flap(step, (*every).max(LinkState::FLAP_MIN), self.now + *lasts);
             }
             Fault::Release { from, to } => {
-                for message in self.network.take_held(self.resolve(from)?, self.resolve(to)?) {
+                for message in
+                    self.transport.network.take_held(self.resolve(from)?, self.resolve(to)?)
+                {
                     self.schedule_delivery(message, 0);
                 }
             }
@@ -352,7 +364,7 @@ impl<N: Node> Simulator<'_, N> {
             _ => return Err("this version does not support this fault".to_owned()),
         };
         let link = (self.resolve(from)?, self.resolve(to)?);
-        self.network.mark(link, nth, message_fault, step);
+        self.transport.network.mark(link, nth, message_fault, step);
         Ok(FaultStart::Later(link.0))
     }
 
@@ -364,15 +376,17 @@ impl<N: Node> Simulator<'_, N> {
         what: LinkFault,
         lasts: Duration,
     ) {
-        let link = self.network.link(from, to);
+        let link = self.transport.network.link(from, to);
         let same_kind = |state: &&LinkFaultState<_>| {
             state.link == link
                 && std::mem::discriminant(&state.what) == std::mem::discriminant(&what)
         };
-        if let Some(old) = self.network.link_faults.iter().find(same_kind).map(|state| state.step) {
+        if let Some(old) =
+            self.transport.network.link_faults.iter().find(same_kind).map(|state| state.step)
+        {
             self.end_link_fault(old);
         }
-        let link_faults = &mut self.network.link_faults;
+        let link_faults = &mut self.transport.network.link_faults;
         link_faults.push(LinkFaultState::new(link, step, what));
         // Bandwidth limits come last, so that messages in their queues have passed all other
         // faults.
@@ -383,14 +397,15 @@ impl<N: Node> Simulator<'_, N> {
     /// Ends all temporary faults of a link, and cancels faults that wait for its messages. Returns
     /// whether there were any.
     fn clear_link(&mut self, from: NodeId, to: NodeId) -> bool {
-        let link = self.network.link(from, to);
-        let had_faults = self.network.has_faults(from, to);
-        while let Some(index) = self.network.link_faults.iter().position(|state| state.link == link)
+        let link = self.transport.network.link(from, to);
+        let had_faults = self.transport.network.has_faults(from, to);
+        while let Some(index) =
+            self.transport.network.link_faults.iter().position(|state| state.link == link)
         {
-            self.end_link_fault(self.network.link_faults[index].step);
+            self.end_link_fault(self.transport.network.link_faults[index].step);
         }
-        self.network.unmark(link);
-        for message in self.network.take_overtaken(from, to) {
+        self.transport.network.unmark(link);
+        for message in self.transport.network.take_overtaken(from, to) {
             self.schedule_delivery(message, 0);
         }
         had_faults

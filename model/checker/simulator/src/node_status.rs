@@ -21,17 +21,20 @@ impl<N: Node> Simulator<'_, N> {
         let Some(node) = &process.node else { return };
         let recovering = node.is_recovering();
         let role = self.trace.remarks.groups.plain_role(id, role, &process.group_roles);
-        self.behaviours.end_event(id, role, &self.trace);
+        self.recorders.behaviours.end_event(id, role, &self.trace);
         if views {
             let (incarnation, view) = (process.io.incarnation, node.view());
             self.trace.views.push(ViewRecord { at, node: id, incarnation, view });
         }
-        let cluster_view =
-            if self.has_expectations { node.cluster_view() } else { ClusterView::default() };
+        let cluster_view = if self.recorders.has_expectations {
+            node.cluster_view()
+        } else {
+            ClusterView::default()
+        };
         if role != process.role {
             let elected = role.leads() && !(process.role.leads() && process.role.term == role.term);
             process.role = role;
-            self.timeline.mark_changed();
+            self.recorders.timeline.mark_changed();
             self.trace.record_role(role.name);
             self.record(None, Some(id), || EventKind::Role(role));
             if self.process(id).io.host.is_watched {
@@ -43,7 +46,7 @@ impl<N: Node> Simulator<'_, N> {
             }
         }
         self.update_recovering(id, recovering);
-        if self.has_expectations {
+        if self.recorders.has_expectations {
             let leading_term = role.leads().then_some(role.term);
             self.record_status(id, NodeStatus { up: true, leading_term, cluster_view });
         }
@@ -52,8 +55,8 @@ impl<N: Node> Simulator<'_, N> {
     /// Records the leaders and the last output. Call it at the end of the run.
     pub(super) fn record_last_activity(&mut self) {
         let remarks = &mut self.trace.remarks;
-        let activity = &mut remarks.last_activity;
-        activity.healed_for = self.now.since(remarks.quiesced_at.unwrap_or(self.now));
+        let activity = &mut remarks.ending.last_activity;
+        activity.healed_for = self.now.since(remarks.ending.quiesced_at.unwrap_or(self.now));
         let leaders = self.processes.iter().filter(|it| it.role.leads()).map(|it| it.io.id);
         activity.leaders = self.trace.roles.contains(&"leader").then(|| leaders.collect());
         for process in self.processes.iter_mut().filter(|it| !it.io.host.recent_output.is_empty()) {
@@ -67,7 +70,7 @@ impl<N: Node> Simulator<'_, N> {
     #[inline]
     pub(crate) fn update_recovering(&mut self, id: NodeId, recovering: bool) {
         if std::mem::replace(&mut self.process(id).recovering, recovering) != recovering {
-            self.timeline.mark_changed();
+            self.recorders.timeline.mark_changed();
             let cause = Some(self.order);
             self.record(cause, Some(id), || EventKind::Recovering(recovering));
         }
@@ -76,7 +79,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Records a node's status if it has changed and the schedule has expectations.
     pub(crate) fn record_status(&mut self, id: NodeId, status: NodeStatus) {
         let last = &mut self.processes[id.index()].status;
-        if self.has_expectations && *last != status {
+        if self.recorders.has_expectations && *last != status {
             *last = status;
             let at = self.moment();
             self.trace.expectations.status_changes.push(StatusChange { at, node: id, status });
@@ -100,9 +103,9 @@ impl<N: Node> Simulator<'_, N> {
             return;
         }
         let record = self.record_event_of_fact(node, fact);
-        let has_new_voters = self.configurations.observe(&self.trace.facts);
+        let has_new_voters = self.recorders.configurations.observe(&self.trace.facts);
         if has_new_voters {
-            self.timeline.mark_changed();
+            self.recorders.timeline.mark_changed();
         }
         match fact {
             Fact::Applied { .. } | Fact::Booted { .. } => self.check_settled(),
@@ -120,13 +123,13 @@ impl<N: Node> Simulator<'_, N> {
             GroupReport::Fact(Fact::Program { .. }) => {}
             GroupReport::Fact(fact) if !fact.is_detail() => {
                 self.order += 1;
-                std::hash::Hash::hash(&fact, &mut self.digest);
+                std::hash::Hash::hash(&fact, &mut self.recorders.digest);
             }
             GroupReport::Role(_) if self.process(id).is_down() => return,
             _ => {}
         }
         if matches!(report, GroupReport::Fact(Fact::Configured { .. })) {
-            self.timeline.mark_changed();
+            self.recorders.timeline.mark_changed();
         }
         let (at, process) = (self.moment(), &mut self.processes[id.index()]);
         let (node, roles) = ((id, process.io.incarnation), &mut process.group_roles);
@@ -144,7 +147,7 @@ impl<N: Node> Simulator<'_, N> {
     pub(super) fn record_event_of_fact(&mut self, node: NodeId, fact: Fact) -> FactRecord {
         let cause = self.order;
         self.order += 1;
-        std::hash::Hash::hash(&fact, &mut self.digest);
+        std::hash::Hash::hash(&fact, &mut self.recorders.digest);
         let record = self.push_fact(node, fact);
         self.record(Some(cause), Some(node), || EventKind::Fact(fact));
         record

@@ -50,12 +50,12 @@ impl<N: Node> Nodes<'_, N> {
             .steps
             .push(Step { when: When::At(Time::ZERO), action: Action::Fault(Fault::Heal) });
         let mut simulator = self.simulator(&schedule, Recording::default());
-        simulator.behaviours.landmarks = Some(Box::default());
+        simulator.recorders.behaviours.landmarks = Some(Box::default());
         guard_run(&format_args!("# The search chose the steps during this run.\n{header}"), || {
             simulator.start_all_nodes();
             direct(&mut simulator);
         });
-        std::mem::take(&mut simulator.trace.remarks.sightings)
+        std::mem::take(&mut simulator.trace.remarks.feedback.sightings)
     }
 }
 
@@ -69,7 +69,7 @@ impl<N: Node> OpenRun for Simulator<'_, N> {
     }
 
     fn is_busy(&self) -> bool {
-        self.operator.is_some_and(Operator::is_busy)
+        self.environment.operator.is_some_and(Operator::is_busy)
     }
 
     fn role(&self, node: NodeId) -> Option<Role> {
@@ -91,7 +91,7 @@ impl<N: Node> OpenRun for Simulator<'_, N> {
     }
 
     fn take_disk_write(&mut self) -> Option<DiskWrite> {
-        self.behaviours.landmarks.as_mut()?.last_write.take()
+        self.recorders.behaviours.landmarks.as_mut()?.last_write.take()
     }
 
     fn apply(&mut self, fault: &Fault) -> bool {
@@ -106,7 +106,7 @@ impl<N: Node> OpenRun for Simulator<'_, N> {
         let operations = &self.trace.history.operations;
         let last = operations.len().checked_sub(1)?;
         let is_acked = matches!(operations[last].outcome, Outcome::Ok(_));
-        (!self.requests.is_waiting(last)).then_some(is_acked)
+        (!self.clients.requests.is_waiting(last)).then_some(is_acked)
     }
 }
 

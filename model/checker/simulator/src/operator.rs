@@ -156,15 +156,15 @@ impl<N: Node> Run<'_, '_, N> {
     pub fn complete(&mut self, operation: usize, node: NodeId, outcome: Outcome<Ret<N>>) {
         let cause = self.0.order;
         self.begin_event();
-        outcome.hash(&mut self.0.digest);
-        self.0.behaviours.answered(&outcome);
+        outcome.hash(&mut self.0.recorders.digest);
+        self.0.recorders.behaviours.answered(&outcome);
         self.0.trace.history.operations[operation].node = Some(node);
         self.0.answer_arrives(operation, node, outcome, cause);
     }
 
     /// Lets the steps go on that wait for the test command of this one.
     pub fn end_test(&mut self, step: usize, has_succeeded: bool) {
-        has_succeeded.hash(&mut self.0.digest);
+        has_succeeded.hash(&mut self.0.recorders.digest);
         self.0.plan.operation_answered(step, has_succeeded, self.0.now);
     }
 
@@ -216,14 +216,14 @@ impl<N: Node> Run<'_, '_, N> {
 
     /// Whether an expectation that was not met has ended all faults.
     pub const fn is_aborted(&self) -> bool {
-        self.0.aborted
+        self.0.phase.aborted
     }
 
     /// Takes a node down whose program has ended by itself. In the quiesce phase, it starts again at once.
     pub fn take_down(&mut self, id: NodeId) {
         self.begin_event();
         self.0.go_down(id, DownCause::Exit);
-        if self.0.quiesce.is_some() && self.0.end.is_none() {
+        if self.0.phase.quiesce.is_some() && self.0.end.is_none() {
             self.0.start(id, None);
         }
     }
@@ -262,12 +262,12 @@ impl<N: Node> Run<'_, '_, N> {
 impl<N: Node> Simulator<'_, N> {
     #[inline]
     pub(super) fn update_operator(&mut self) {
-        if let Some(operator) = self.operator.filter(|_| self.end.is_none()) {
+        if let Some(operator) = self.environment.operator.filter(|_| self.end.is_none()) {
             operator.update(&mut Run(self));
             for process in &mut self.processes {
                 let standing = operator.standing(process.io.id);
                 if std::mem::replace(&mut process.standing, standing) != standing {
-                    self.timeline.mark_changed();
+                    self.recorders.timeline.mark_changed();
                 }
             }
         }
@@ -296,8 +296,9 @@ impl<N: Node> Simulator<'_, N> {
                 )
             );
         // The operator's clients have timeouts of their own.
-        let has_open_request =
-            || (0..self.trace.history.operations.len()).any(|it| self.requests.is_waiting(it));
+        let has_open_request = || {
+            (0..self.trace.history.operations.len()).any(|it| self.clients.requests.is_waiting(it))
+        };
         let is_awaited =
             self.plan.awaits_answer() && (operator.has_open_test() || has_open_request());
         (step.filter(|_| may_run), quiesce.filter(|_| !is_busy && !is_awaited))
@@ -330,17 +331,17 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Whether a message is for the operator.
     pub(super) fn is_operator(&self, to: NodeId) -> bool {
-        self.operator.is_some() && to.0 as usize == self.processes.len() + 1
+        self.environment.operator.is_some() && to.0 as usize == self.processes.len() + 1
     }
 
     pub(super) fn act(&mut self, node: &Target, name: &str) -> Result<FaultStart, NoEffectReason> {
-        let operator = self.operator.ok_or("only a target file has actions")?;
+        let operator = self.environment.operator.ok_or("only a target file has actions")?;
         let id = self.resolve(node)?;
         let action = operator.admit_action(id, name)?;
         self.processes.may_act(&self.schedule.claim, &action, id)?;
         operator.act(id, name);
         if name == schism_recording::flushes::FLUSH_ACTION {
-            self.trace.remarks.flushes.begin(self.moment());
+            self.trace.remarks.clients.flushes.begin(self.moment());
         }
         if action.change == Some(MemberChange::Remove) && !self.process(id).is_down() {
             self.go_down(id, DownCause::Crash);
@@ -349,13 +350,13 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     pub(super) fn undo(&mut self, node: &Target, name: &str) -> Result<FaultStart, NoEffectReason> {
-        let operator = self.operator.ok_or("only a target file has actions")?;
+        let operator = self.environment.operator.ok_or("only a target file has actions")?;
         let id = self.resolve(node)?;
         operator.undo(id, name).map(|()| FaultStart::Now(Some(id)))
     }
 
     pub(super) fn back_up(&mut self, node: &Target) -> Result<FaultStart, NoEffectReason> {
-        let operator = self.operator.ok_or("only real systems have backups")?;
+        let operator = self.environment.operator.ok_or("only real systems have backups")?;
         let id = self.running(node)?;
         operator.back_up(id).map(|()| FaultStart::Now(Some(id)))
     }

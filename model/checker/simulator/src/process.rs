@@ -220,10 +220,9 @@ impl<N: Node> Simulator<'_, N> {
             shutdown.restarts = true;
             return;
         }
-        let (seed, now, boot) = (self.seed, self.now, self.boot);
+        let (seed, now, boot) = (self.seed, self.now, self.environment.boot);
         let cause = step.map(|_| self.order);
-        let has_first_rules =
-            self.schedule.kernel().has_first_disk_rules();
+        let has_first_rules = self.schedule.kernel().has_first_disk_rules();
         let process = self.process(id);
         process.io.stored_files.has_first_rules = has_first_rules;
         invariant!(process.is_down(), "a node that is up starts again");
@@ -241,7 +240,7 @@ impl<N: Node> Simulator<'_, N> {
         self.hash_start(id);
         let key = self.node_key(id, Seed(u64::from(incarnation)).fork(0xb007).0);
         let io = &mut self.processes[id.index()].io;
-        let (booted, logs) = if let Some(capture) = &self.log_capture {
+        let (booted, logs) = if let Some(capture) = &self.recorders.log_capture {
             capture.collect(|| panic_guard::catch_panic(|| boot(io)))
         } else {
             (panic_guard::catch_panic(|| boot(io)), Vec::new())
@@ -260,7 +259,7 @@ impl<N: Node> Simulator<'_, N> {
                 self.begin_reported_life(id);
                 self.update_recovering(id, recovering);
                 self.hash_time(id);
-                self.timeline.mark_node_started();
+                self.recorders.timeline.mark_node_started();
                 self.apply_effects(id, key);
             }
             Err(failure) => self.end_with_failure(id, failure),
@@ -293,16 +292,16 @@ impl<N: Node> Simulator<'_, N> {
         if self.process(id).io.host.is_simulated {
             self.announce_further_inputs(id);
         }
-        if self.state_tracker.is_some() {
+        if self.mode.state_tracker.is_some() {
             self.hash_event(id, &event, key);
         }
         let process = &mut self.processes[id.index()];
         let Some(node) = &mut process.node else { return };
         process.io.now = process.clock.reading_at(now);
-        self.digest.write_word(now.0);
-        self.digest.write_word(key ^ u64::from(id.0));
+        self.recorders.digest.write_word(now.0);
+        self.recorders.digest.write_word(key ^ u64::from(id.0));
         let io = &mut process.io;
-        let result = if let Some(capture) = &self.log_capture {
+        let result = if let Some(capture) = &self.recorders.log_capture {
             let (result, logs) =
                 capture.collect(|| panic_guard::catch_panic(|| node.step(event, io)));
             self.record_logs(id, logs);
@@ -348,7 +347,7 @@ impl<N: Node> Simulator<'_, N> {
             let text = trace_recorder::brief(&value);
             self.record(None, Some(id), || EventKind::Timer(text));
         }
-        if let Some(recorder) = &mut self.points {
+        if let Some(recorder) = &mut self.recorders.points {
             recorder.timer = Some(self.order);
         }
         self.handle_event(id, Event::Timer(value), key, None);
@@ -374,16 +373,16 @@ impl<N: Node> Simulator<'_, N> {
     /// Carries out the effects of an event, up to a crash between two of them, and then records the
     /// node's new role and view.
     pub(crate) fn apply_effects(&mut self, id: NodeId, key: u64) {
-        if !self.process(id).io.host.hits.is_empty() {
+        if !self.process(id).io.host.event.hits.is_empty() {
             self.count_host_faults(id);
         }
-        if !self.process(id).io.host.warnings.is_empty() {
+        if !self.process(id).io.host.event.warnings.is_empty() {
             self.take_warnings(id);
         }
         if self.process(id).io.host.is_watched {
             self.note_program_event(id);
         }
-        if self.points.is_some() {
+        if self.recorders.points.is_some() {
             self.list_points(id);
         }
         if self.process(id).slow_node.is_some() {
@@ -423,12 +422,12 @@ impl<N: Node> Simulator<'_, N> {
         self.record_node_state(id);
         let process = self.process(id);
         if process.shutdown.is_none()
-            && let Some(exit) = process.io.host.supervised_exit.take()
+            && let Some(exit) = process.io.host.event.supervised_exit.take()
         {
             self.restart_later(id, *exit);
-        } else if process.io.host.is_exhausted && process.shutdown.is_none() {
+        } else if process.io.host.event.is_exhausted && process.shutdown.is_none() {
             self.go_down(id, DownCause::Exhausted);
-            if self.quiesce.is_some() && self.end.is_none() {
+            if self.phase.quiesce.is_some() && self.end.is_none() {
                 self.start(id, None);
             }
         } else if let Some(Shutdown { restarts }) = process.shutdown
@@ -450,8 +449,8 @@ impl<N: Node> Simulator<'_, N> {
         self.drop_stall(id);
         let process = self.process(id);
         process.shutdown = None;
-        process.io.host.is_exhausted = false;
-        process.io.host.supervised_exit = None;
+        process.io.host.event.is_exhausted = false;
+        process.io.host.event.supervised_exit = None;
         process.lost_power = matches!(cause, DownCause::PowerLoss(_));
         process.stopped_at_error = matches!(cause, DownCause::DiskError | DownCause::Exhausted);
         process.io.host.reboots += u32::from(process.lost_power);
@@ -488,10 +487,12 @@ impl<N: Node> Simulator<'_, N> {
         match effect {
             Effect::Sync { .. } => Some(EffectKind::Sync),
             Effect::Answer { .. } => Some(EffectKind::Answer),
-            Effect::Send { to, body } => match self.operator.filter(|_| self.is_operator(*to)) {
-                Some(operator) => operator.is_answer(body).then_some(EffectKind::Answer),
-                None => Some(EffectKind::Send),
-            },
+            Effect::Send { to, body } => {
+                match self.environment.operator.filter(|_| self.is_operator(*to)) {
+                    Some(operator) => operator.is_answer(body).then_some(EffectKind::Answer),
+                    None => Some(EffectKind::Send),
+                }
+            }
             _ => None,
         }
     }
@@ -530,8 +531,8 @@ impl<N: Node> Simulator<'_, N> {
         process.pending_crash = None;
         (process.role, process.recovering) = (Role::NONE, false);
         process.group_roles = GroupRoles::NONE;
-        self.behaviours.end_event(id, Role::NONE, &self.trace);
-        self.timeline.mark_changed();
+        self.recorders.behaviours.end_event(id, Role::NONE, &self.trace);
+        self.recorders.timeline.mark_changed();
         self.record_status(id, NodeStatus::default());
         self.trace.gauges.clear(self.moment(), id);
         let process = &mut self.processes[id.index()];
@@ -552,7 +553,7 @@ impl<N: Node> Simulator<'_, N> {
                 "lost power"
             }
         };
-        if let Some(sabotage) = self.sabotage {
+        if let Some(sabotage) = self.mode.sabotage {
             self.sabotage_disk(id, sabotage);
         }
         self.hash_input(id, "goes down");
@@ -568,13 +569,13 @@ impl<N: Node> Simulator<'_, N> {
     pub(crate) fn end_with_failure(&mut self, id: NodeId, failure: CallFailure) {
         let at = self.moment();
         if let CallFailure::Panicked { site: Some(site), .. } = &failure {
-            self.trace.remarks.panic_function.clone_from(&site.function);
+            self.trace.remarks.processes.panic_function.clone_from(&site.function);
             if self.records_events() {
-                self.process(id).io.host.backtrace = site.lines();
+                self.process(id).io.host.event.backtrace = site.lines();
             }
         }
         self.end = Some(failure.into_end(id, at));
-        if let Some(mut violation) = self.process(id).io.host.violation.take() {
+        if let Some(mut violation) = self.process(id).io.host.event.violation.take() {
             violation.at = at.time;
             if violation.failure.wide_clause() != schism_recording::trace::Panic::EXIT {
                 // The node itself has not ended.
@@ -584,7 +585,7 @@ impl<N: Node> Simulator<'_, N> {
         }
         // Nodes that start at once can all fail, and the last one ends the run.
         self.trace.remarks.notes.retain(|(label, _)| !BACKTRACE_LABELS.contains(label));
-        let frames = std::mem::take(&mut self.process(id).io.host.backtrace).into_iter();
+        let frames = std::mem::take(&mut self.process(id).io.host.event.backtrace).into_iter();
         let label = |depth: usize| BACKTRACE_LABELS[depth.min(1)];
         self.trace
             .remarks
@@ -623,8 +624,8 @@ impl<N: Node> Simulator<'_, N> {
                 self.send(id, to, body, Seed(key).fork(*sends).fork(u64::from(to.0)).0);
             }
             Effect::Answer { request, outcome } => {
-                outcome.hash(&mut self.digest);
-                self.behaviours.answered(&outcome);
+                outcome.hash(&mut self.recorders.digest);
+                self.recorders.behaviours.answered(&outcome);
                 self.send_answer(id, request, outcome);
             }
             Effect::Arm { id: timer, after, every, timer: value } => {
@@ -633,7 +634,7 @@ impl<N: Node> Simulator<'_, N> {
                 let incarnation = process.io.incarnation;
                 let every = every.then_some(after);
                 process.timers.push(ArmedTimer { id: timer, due, every, timer: value });
-                if self.sabotage == Some(Sabotage::TimersNeverFire) {
+                if self.mode.sabotage == Some(Sabotage::TimersNeverFire) {
                     self.trace.counts.broken_guarantees += 1;
                 } else {
                     self.enqueue_timer(id, incarnation, timer, due);
@@ -660,7 +661,7 @@ impl<N: Node> Simulator<'_, N> {
                     self.go_down(id, DownCause::DiskError);
                     // Delayed effects of a slow node may come in the quiesce phase, in which all
                     // nodes have to be up.
-                    if self.quiesce.is_some() {
+                    if self.phase.quiesce.is_some() {
                         self.start(id, None);
                     }
                 }
@@ -669,13 +670,13 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     fn write(&mut self, id: NodeId, file: usize, upto: usize) {
-        self.behaviours.used_disk(1, 0);
+        self.recorders.behaviours.used_disk(1, 0);
         if self.process(id).io.host.is_watched {
             self.note_file_effect(id, file, &Effect::Write { file, upto });
         }
         let process = &mut self.processes[id.index()];
         let bytes = process.io.stored_files.bytes(file, upto);
-        add_to_digest(&mut self.digest, bytes);
+        add_to_digest(&mut self.recorders.digest, bytes);
         if self.trace.recording.events {
             let (name, len) = (process.io.stored_files.name(file).to_owned(), bytes.len());
             self.record(Some(self.order), Some(id), || EventKind::Wrote(name, len));
@@ -692,7 +693,7 @@ impl<N: Node> Simulator<'_, N> {
         is_directory: bool,
     ) {
         let effect = || Effect::Sync { file, upto, token, is_directory, later_effects: 0 };
-        self.behaviours.used_disk(0, 1);
+        self.recorders.behaviours.used_disk(0, 1);
         if self.process(id).io.host.is_watched {
             self.note_file_effect(id, file, &effect());
         }
@@ -724,7 +725,7 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Makes the data of a file survive a power loss, unless a sabotage prevents it.
     pub(crate) fn make_durable(&mut self, id: NodeId, file: usize, upto: usize) {
-        if self.sabotage.is_some() && self.sabotage_sync(id, file, upto) {
+        if self.mode.sabotage.is_some() && self.sabotage_sync(id, file, upto) {
             return;
         }
         self.process(id).io.stored_files.mark_synced(file, upto);
@@ -733,7 +734,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Sabotages a sync if requested. Returns `true` if the data must not become durable now.
     pub(crate) fn sabotage_sync(&mut self, node: NodeId, file: usize, upto: usize) -> bool {
         let incarnation = self.process(node).io.incarnation;
-        match self.sabotage {
+        match self.mode.sabotage {
             Some(Sabotage::NoSync) => {}
             Some(Sabotage::EarlyAnswers) => {
                 self.defer(

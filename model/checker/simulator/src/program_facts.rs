@@ -17,6 +17,7 @@ impl<N: Node> Run<'_, '_, N> {
     /// The leader of a node that is up, by its own facts.
     pub fn leadership(&self, id: NodeId) -> Option<Leadership> {
         self.0
+            .recorders
             .fact_reader
             .as_ref()?
             .leadership(id)
@@ -25,12 +26,12 @@ impl<N: Node> Run<'_, '_, N> {
 
     /// Whether the run may wait for members to agree, because they report their beliefs exactly.
     pub const fn reports_beliefs(&self) -> bool {
-        self.0.reports_members
+        self.0.recorders.reports_members
     }
 
     /// Whether some program reports its facts exactly.
     pub fn has_exact_programs(&self) -> bool {
-        let reader = self.0.fact_reader.as_ref();
+        let reader = self.0.recorders.fact_reader.as_ref();
         reader.is_some_and(|reader| self.0.processes.iter().any(|it| reader.is_exact(it.io.id)))
     }
 
@@ -66,19 +67,19 @@ impl<N: Node> Simulator<'_, N> {
     /// Reads a line of a program, and records its facts.
     #[cold]
     pub(super) fn report_fact(&mut self, id: NodeId, line: &Result<ReportedFact, String>) {
-        let reader = self.fact_reader.take();
+        let reader = self.recorders.fact_reader.take();
         let mut reader = reader.unwrap_or_else(|| self.new_fact_reader());
         let record = Record { history: &self.trace.history, remarks: &mut self.trace.remarks };
         let Reading { facts, of_groups } = reader.read_line(id, line.as_ref(), record);
         let is_exact = reader.is_exact(id);
-        self.fact_reader = Some(reader);
+        self.recorders.fact_reader = Some(reader);
         let Ok(line) = line else {
             of_groups.into_iter().for_each(|(group, it)| self.report_in_group(id, group, it));
             return facts.into_iter().for_each(|fact| _ = self.push_fact(id, fact));
         };
         let cause = Some(self.order);
         self.order += 1;
-        line.text.hash(&mut self.digest);
+        line.text.hash(&mut self.recorders.digest);
         let (at, incarnation) = (self.moment(), self.process(id).io.incarnation);
         self.trace.remarks.fact_lines.push(FactLine::new(at, id, incarnation, line));
         if self.process(id).io.host.is_watched {
@@ -96,7 +97,9 @@ impl<N: Node> Simulator<'_, N> {
                 // The end of a run must not wait for a fact that may never come.
                 _ if !is_exact && !fact.is_detail() => _ = self.record_event_of_fact(id, fact),
                 Fact::Member(MemberFact::Believes { .. }) => self.record_fact(id, fact),
-                Fact::Member(_) if !self.reports_members => _ = self.record_event_of_fact(id, fact),
+                Fact::Member(_) if !self.recorders.reports_members => {
+                    _ = self.record_event_of_fact(id, fact)
+                }
                 _ => self.record_fact(id, fact),
             }
         }
@@ -113,13 +116,12 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     fn new_fact_reader(&self) -> Box<FactReader> {
-        let addresses = self.processes.iter().map(|process| process.io.host.address);
+        let addresses = self.processes.iter().map(|process| process.io.host.facts.address);
         let names = &self.schedule.claim.named_nodes;
-        let mut reader =
-            FactReader::new(addresses, names, Accuracy::Exact);
+        let mut reader = FactReader::new(addresses, names, Accuracy::Exact);
         for io in self.processes.iter().map(|process| &process.io) {
-            reader.set_default_group(io.id, io.host.default_group);
-            reader.begin_life(io.id, io.incarnation, io.host.has_logged_facts);
+            reader.set_default_group(io.id, io.host.facts.default_group);
+            reader.begin_life(io.id, io.incarnation, io.host.facts.has_logged_facts);
         }
         Box::new(reader)
     }
@@ -127,26 +129,26 @@ impl<N: Node> Simulator<'_, N> {
     /// Call it when a node has started.
     #[inline]
     pub(super) fn begin_reported_life(&mut self, id: NodeId) {
-        if let Some(reader) = &mut self.fact_reader {
+        if let Some(reader) = &mut self.recorders.fact_reader {
             let io = &self.processes[id.index()].io;
-            reader.set_default_group(id, io.host.default_group);
-            reader.begin_life(id, io.incarnation, io.host.has_logged_facts);
+            reader.set_default_group(id, io.host.facts.default_group);
+            reader.begin_life(id, io.incarnation, io.host.facts.has_logged_facts);
         }
     }
 
     pub(super) fn replace_node(&mut self, id: NodeId) {
-        self.fact_reader.iter_mut().for_each(|reader| reader.replace_node(id));
+        self.recorders.fact_reader.iter_mut().for_each(|reader| reader.replace_node(id));
     }
 
     /// The role of a node that names `own` itself.
     #[inline]
     pub(super) fn reported_role(&self, id: NodeId, own: Role) -> Role {
-        let Some(reader) = &self.fact_reader else { return own };
+        let Some(reader) = &self.recorders.fact_reader else { return own };
         let host = &self.processes[id.index()].io.host;
-        if host.lacks_plain_role {
+        if host.facts.lacks_plain_role {
             return Role::NONE;
         }
-        let replaces = reader.has_leaders && host.has_role_facts;
+        let replaces = reader.has_leaders && host.facts.has_role_facts;
         reader.role(id).filter(|_| own == Role::NONE || replaces).unwrap_or(own)
     }
 }

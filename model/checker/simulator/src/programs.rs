@@ -96,17 +96,21 @@ impl<N: Node> Simulator<'_, N> {
             Fault::Act { ref node, ref name } => self.act(node, name),
             Fault::Undo { ref node, ref name } => self.undo(node, name),
             Fault::Operator(ref what) => {
-                let operator = self.operator.ok_or("only a target file has an operator")?;
+                let operator =
+                    self.environment.operator.ok_or("only a target file has an operator")?;
                 let node = fault.targets().first().map(|it| self.resolve(it)).transpose()?;
                 operator.take_step(what, node).map(|()| FaultStart::Now(node))
             }
             Fault::PadValues { bytes } => {
-                let operator =
-                    self.operator.ok_or("only the clients of a target file pad values")?;
+                let operator = self
+                    .environment
+                    .operator
+                    .ok_or("only the clients of a target file pad values")?;
                 operator.pad_values(bytes).map(|()| FaultStart::Now(None))
             }
             Fault::Run { ref command, seed } => {
-                let operator = self.operator.ok_or("only a target file has test commands")?;
+                let operator =
+                    self.environment.operator.ok_or("only a target file has test commands")?;
                 let seed = self.seed_of_test(step, seed);
                 if let Err(reason) = operator.run_test(step, command, seed.fork_by_hash(command)) {
                     // The next step must not wait for its end.
@@ -134,7 +138,7 @@ impl<N: Node> Simulator<'_, N> {
         node: &Target,
         name: &str,
     ) -> Result<FaultStart, NoEffectReason> {
-        let operator = self.operator.ok_or("only a target file has versions")?;
+        let operator = self.environment.operator.ok_or("only a target file has versions")?;
         let id = self.resolve(node)?;
         let declared = self.schedule.claim.disturbances();
         if !declared.is_empty() && declared.iter().all(|own| own.name != name) {
@@ -207,8 +211,9 @@ impl<N: Node> Simulator<'_, N> {
     #[cold]
     pub(super) fn note_program_event(&mut self, id: NodeId) {
         self.record_stalls(id);
-        self.trace.remarks.system_calls += std::mem::take(&mut self.process(id).io.host.calls);
-        let seen = std::mem::take(&mut self.process(id).io.host.seen);
+        self.trace.remarks.processes.system_calls +=
+            std::mem::take(&mut self.process(id).io.host.event.calls);
+        let seen = std::mem::take(&mut self.process(id).io.host.event.seen);
         seen.into_iter().for_each(|what| self.note_sighting(id, what));
     }
 
@@ -220,15 +225,17 @@ impl<N: Node> Simulator<'_, N> {
             self.note_sighting(id, Seen::File(call, without_numbers(name)));
             let key = (id, self.process(id).io.incarnation, file);
             if let FileOperation::Write { bytes, .. } = &operation {
-                self.unsynced.entry(key).or_default().add(bytes.clone());
+                self.recorders.unsynced.entry(key).or_default().add(bytes.clone());
             } else if may_be_torn(&operation) {
-                self.unsynced.entry(key).or_default().has_cut = true;
+                self.recorders.unsynced.entry(key).or_default().has_cut = true;
             } else if call == FileCall::Syncs {
-                let own = self.unsynced.remove(&key).unwrap_or_default();
+                let own = self.recorders.unsynced.remove(&key).unwrap_or_default();
                 let can_tear = own.has_cut && !own.pages.is_empty();
                 let earlier_cuts = own.earlier_cuts + u32::from(can_tear);
                 if earlier_cuts > 0 {
-                    self.unsynced.insert(key, UnsyncedPages { earlier_cuts, ..Default::default() });
+                    self.recorders
+                        .unsynced
+                        .insert(key, UnsyncedPages { earlier_cuts, ..Default::default() });
                 }
                 if can_tear {
                     // A torn cut harms only what the file held before, so later cuts are places of their own.
@@ -236,7 +243,7 @@ impl<N: Node> Simulator<'_, N> {
                     self.note_aged_sighting(id, Seen::Cut(without_numbers(name)), age);
                 }
                 // Another file may never be synced. Its pages keep growing in number, so only two are tried.
-                let mut files = self.unsynced.range((id, key.1, 0)..(id, key.1 + 1, 0));
+                let mut files = self.recorders.unsynced.range((id, key.1, 0)..(id, key.1 + 1, 0));
                 let other = files.any(|(_, it)| it.scattered().is_some()).then_some(2);
                 if let Some(count) = own.scattered().or(other) {
                     self.note_sighting(id, Seen::Pages(count, without_numbers(name)));
@@ -255,13 +262,15 @@ impl<N: Node> Simulator<'_, N> {
         let (role, life) = (process.role.name, process.io.incarnation);
         let others = self.processes.iter().filter(|other| other.io.id != node);
         let down = others.clone().filter(|other| other.is_down() || other.paused).count();
-        let cut = others.filter(|other| self.network.links.is_cut(other.io.id, node)).count();
+        let cut =
+            others.filter(|other| self.transport.network.links.is_cut(other.io.id, node)).count();
         let state =
             Seed(0).fork_by_hash((role, life.min(2), down.min(2) as u8, cut.min(2) as u8)).0
                 ^ u64::from(age);
-        if self.sighted.insert(Seed(state).fork_by_hash((node, life, &what)).0) {
-            let at = (self.quiesce.is_none() && !self.checks_availability).then_some(self.now);
-            self.trace.remarks.sightings.push(Sighting { what, node, at, state });
+        if self.recorders.sighted.insert(Seed(state).fork_by_hash((node, life, &what)).0) {
+            let at = (self.phase.quiesce.is_none() && !self.phase.checks_availability)
+                .then_some(self.now);
+            self.trace.remarks.feedback.sightings.push(Sighting { what, node, at, state });
         }
     }
 }

@@ -48,10 +48,10 @@ impl<N: Node> Quiesce<N> {
 impl<N: Node> HealedCluster<N> for Simulator<'_, N> {
     fn rules(&self) -> Rules {
         let options = self.run_options();
-        let rules = Rules::new(self.schedule.timing.settle, &self.schedule.claim);
+        let rules = Rules::new(self.schedule.timing.settle, self.schedule.header.idle);
         Rules {
             pace: Pace::Simulated,
-            allows_stale_reads: !self.lag_tolerant.is_empty(),
+            allows_stale_reads: !self.environment.lag_tolerant.is_empty(),
             follows_logs: true,
             awaits_commits: options.awaits_followers(),
             ..rules.in_virtual_time()
@@ -71,12 +71,16 @@ impl<N: Node> HealedCluster<N> for Simulator<'_, N> {
     }
 
     fn is_pending(&self, operation: usize) -> bool {
-        self.requests.is_waiting(operation)
+        self.clients.requests.is_waiting(operation)
     }
 
     /// The voters, by increasing id.
     fn readers(&self) -> Vec<NodeId> {
-        let voters = self.configurations.newest().map(|config| config.voters.0 | config.outgoing.0);
+        let voters = self
+            .recorders
+            .configurations
+            .newest()
+            .map(|config| config.voters.0 | config.outgoing.0);
         let servers = self.processes.iter().filter(|process| process.serves_clients);
         let all = servers.map(|process| process.io.id);
         all.filter(|node| voters.is_none_or(|voters| NodeSet(voters).contains(*node))).collect()
@@ -90,11 +94,11 @@ impl<N: Node> HealedCluster<N> for Simulator<'_, N> {
     }
 
     fn judge_responses(&self, history: &History<N::Spec>) -> Option<Violation> {
-        find_violation(self.lag_tolerant, (&self.trace, self.schedule.nodes), history)
+        find_violation(self.environment.lag_tolerant, (&self.trace, self.schedule.nodes), history)
     }
 
     fn is_stable(&self) -> bool {
-        let group = self.quiesce.as_ref().and_then(|quiesce| quiesce.membership.as_ref());
+        let group = self.phase.quiesce.as_ref().and_then(|quiesce| quiesce.membership.as_ref());
         self.are_nodes_stable() && group.is_none_or(|it| it.borrow_mut().disagreement().is_none())
     }
 }
@@ -102,10 +106,10 @@ impl<N: Node> HealedCluster<N> for Simulator<'_, N> {
 impl<N: Node> Run<'_, '_, N> {
     /// Begins or ends a quiet period. At its start all faults end, and while it lasts no step begins another one.
     pub fn suspend_faults(&mut self, is_quiet: bool) {
-        let was_quiet = std::mem::replace(&mut self.0.suspends_faults, is_quiet);
-        if is_quiet && !was_quiet && self.0.quiesce.is_none() && self.0.end.is_none() {
+        let was_quiet = std::mem::replace(&mut self.0.phase.suspends_faults, is_quiet);
+        if is_quiet && !was_quiet && self.0.phase.quiesce.is_none() && self.0.end.is_none() {
             self.begin_event();
-            self.0.timeline.mark_changed();
+            self.0.recorders.timeline.mark_changed();
             self.0.end_all_faults();
             for step in 0..self.0.schedule.steps.len() {
                 let note = &mut self.0.plan.record(step).note;
@@ -125,7 +129,7 @@ impl<N: Node> Simulator<'_, N> {
     pub(super) fn refuse_in_quiet_period(&self, fault: &Fault) -> Result<(), String> {
         let lacks_kind =
             matches!(fault, Fault::WakeLate { .. } | Fault::Operator(OperatorStep::Revive(_)));
-        match self.suspends_faults && (fault.kind().is_some() || lacks_kind) {
+        match self.phase.suspends_faults && (fault.kind().is_some() || lacks_kind) {
             true => Err("a program has asked for a quiet period".to_owned()),
             false => Ok(()),
         }
@@ -133,20 +137,20 @@ impl<N: Node> Simulator<'_, N> {
     pub(crate) fn begin_quiesce(&mut self) {
         self.end_idle_period(None);
         self.record(None, None, || EventKind::Quiesce);
-        self.trace.remarks.quiesced_at = Some(self.now);
+        self.trace.remarks.ending.quiesced_at = Some(self.now);
         self.processes.iter_mut().for_each(|process| process.io.host.is_quiescing = true);
         self.plan.stop();
-        if self.manual {
+        if self.mode.manual {
             self.end_manual_mode();
         }
-        self.noise = None;
-        self.timeline.mark_changed();
-        self.retries.stop();
-        let membership = self.reports_members.then(|| self.reported_membership().into());
-        self.quiesce =
+        self.transport.noise = None;
+        self.recorders.timeline.mark_changed();
+        self.clients.retries.stop();
+        let membership = self.recorders.reports_members.then(|| self.reported_membership().into());
+        self.phase.quiesce =
             Some(Quiesce { ending: None, wakes: Vec::new(), membership, open_request: None });
         self.end_all_faults();
-        match self.harness {
+        match self.environment.harness {
             Some(harness) => self.quiesce_with(harness),
             None => self.begin_probes(),
         }
@@ -154,7 +158,7 @@ impl<N: Node> Simulator<'_, N> {
 
     pub(super) fn begin_probes(&mut self) {
         let ending = Box::new(Ending::new(self, self.now));
-        if let Some(quiesce) = &mut self.quiesce {
+        if let Some(quiesce) = &mut self.phase.quiesce {
             quiesce.ending = Some(ending);
             self.wake_ending(self.now);
         }
@@ -180,19 +184,19 @@ impl<N: Node> Simulator<'_, N> {
         let mut observation = observe(&self.trace, nodes);
         observation.ended = self.moment();
         let expectation = &self.trace.expectations.entries[entry];
-        if self.aborted || !expectations::aborts(expectation, &observation) {
+        if self.phase.aborted || !expectations::aborts(expectation, &observation) {
             return;
         }
         let text = format!("not met: {}; all faults end", expectation.expect);
         self.record(None, None, || EventKind::Note(text));
-        self.aborted = true;
-        self.timeline.mark_changed();
+        self.phase.aborted = true;
+        self.recorders.timeline.mark_changed();
         self.end_all_faults();
     }
 
     /// Makes sure that the ending continues at this time or earlier.
     fn wake_ending(&mut self, at: Time) {
-        if let Some(quiesce) = &mut self.quiesce
+        if let Some(quiesce) = &mut self.phase.quiesce
             && quiesce.wakes.last().is_none_or(|earliest| at < *earliest)
         {
             quiesce.wakes.push(at);
@@ -201,9 +205,10 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     pub(super) fn handle_wake(&mut self) {
-        self.quiesce.iter_mut().for_each(|quiesce| _ = quiesce.wakes.pop());
+        self.phase.quiesce.iter_mut().for_each(|quiesce| _ = quiesce.wakes.pop());
         self.continue_ending();
-        let Some((request, end)) = self.quiesce.as_mut().and_then(|it| it.open_request.take())
+        let Some((request, end)) =
+            self.phase.quiesce.as_mut().and_then(|it| it.open_request.take())
         else {
             return;
         };
@@ -215,7 +220,7 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     fn await_request(&mut self, request: OpenRequest, end: End, until: Time) {
-        if let Some(quiesce) = &mut self.quiesce {
+        if let Some(quiesce) = &mut self.phase.quiesce {
             quiesce.open_request = Some((request, end));
         }
         self.wake_ending(until);
@@ -224,7 +229,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Ends the run, unless the cluster has recovered and still has to carry out a request of its administrator.
     fn complete_ending(&mut self, end: End) {
         let remarks = &self.trace.remarks;
-        let has_recovered = remarks.unconverged.is_none()
+        let has_recovered = remarks.ending.unconverged.is_none()
             && remarks.doubts.is_empty()
             && matches!(&end, End::Settled { lagging, unanswered_read: None, .. } if lagging.is_empty());
         let is_checked = has_recovered && self.run_options().has_progress_rules();
@@ -236,7 +241,7 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Carries out the tasks that are due.
     pub(super) fn continue_ending(&mut self) {
-        let Some(mut ending) = self.quiesce.as_mut().and_then(|it| it.ending.take()) else {
+        let Some(mut ending) = self.phase.quiesce.as_mut().and_then(|it| it.ending.take()) else {
             return;
         };
         loop {
@@ -255,7 +260,7 @@ impl<N: Node> Simulator<'_, N> {
                 }
             }
         }
-        if let Some(quiesce) = &mut self.quiesce {
+        if let Some(quiesce) = &mut self.phase.quiesce {
             quiesce.ending = Some(ending);
         }
     }
@@ -272,9 +277,9 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Updates the members' views with a new fact, and checks whether the run can end.
     pub(crate) fn update_membership(&mut self, record: &FactRecord) {
-        self.reports_members = true;
+        self.recorders.reports_members = true;
         let members = self.processes.len() as u32;
-        if let Some(quiesce) = &mut self.quiesce {
+        if let Some(quiesce) = &mut self.phase.quiesce {
             let group = quiesce.membership.get_or_insert_with(|| Group::new(members).into());
             let _ = group.get_mut().check_fact(record);
             self.check_settled();
@@ -285,6 +290,7 @@ impl<N: Node> Simulator<'_, N> {
     #[inline]
     pub(crate) fn check_settled(&mut self) {
         if self
+            .phase
             .quiesce
             .as_ref()
             .and_then(|it| it.ending.as_ref())
@@ -296,7 +302,7 @@ impl<N: Node> Simulator<'_, N> {
 
     fn conclude(&mut self, mut end: End) {
         if let End::Settled { disagreeing, .. } = &mut end
-            && let Some(group) = self.quiesce.as_mut().and_then(|it| it.membership.as_mut())
+            && let Some(group) = self.phase.quiesce.as_mut().and_then(|it| it.membership.as_mut())
             && group.get_mut().disagreement().is_some()
         {
             disagreeing.extend(group.get_mut().dissenters());

@@ -19,7 +19,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Describes the event that is due, or ends the run before it.
     #[cold]
     pub(super) fn count_quiesce_step(&mut self, steps: &QuiesceSteps, event: &QueuedEvent<N>) {
-        if self.quiesce.is_none() {
+        if self.phase.quiesce.is_none() {
             return;
         }
         let mut descriptions = steps.descriptions.borrow_mut();

@@ -80,10 +80,12 @@ impl<N: Node> Simulator<'_, N> {
 
     fn groups_of_voters(&self, since: Time) -> Vec<Vec<NodeId>> {
         // A node that serves no clients is a dependency, except in a target file, which may have no clients at all.
-        let servers =
-            self.processes.iter().filter(|it| it.serves_clients || self.operator.is_some());
+        let servers = self
+            .processes
+            .iter()
+            .filter(|it| it.serves_clients || self.environment.operator.is_some());
         let servers = servers.map(|process| process.io.id).collect();
-        let newest = self.configurations.newest();
+        let newest = self.recorders.configurations.newest();
         let mut sets = voter_sets(&self.trace.facts, servers, newest, since);
         for group in &self.trace.remarks.groups.all {
             let first = group.members.unwrap_or_default().iter().collect();
@@ -130,7 +132,8 @@ impl<N: Node> Simulator<'_, N> {
             || self.has_hung_disk(id, claim);
         let links =
             others.iter().filter(|other| **other != id).flat_map(|to| [(id, *to), (*to, id)]);
-        let broken = links.filter(|(from, to)| is_out || self.network.links.is_cut(*from, *to));
+        let broken =
+            links.filter(|(from, to)| is_out || self.transport.network.links.is_cut(*from, *to));
         let hits = self.schedule.steps.iter().enumerate().filter_map(|(index, step)| {
             let (Action::Fault(fault), record) = (&step.action, self.plan.step_record(index))
             else {
@@ -181,8 +184,8 @@ impl<N: Node> Simulator<'_, N> {
     fn lasting_cuts(&self, id: NodeId, claim: &Availability) -> Vec<(NodeId, NodeId)> {
         let others = || self.processes.iter().map(|it| it.io.id).filter(|other| *other != id);
         let is_cut = |other, is_outgoing| match is_outgoing {
-            true => self.network.links.is_cut(id, other),
-            false => self.network.links.is_cut(other, id),
+            true => self.transport.network.links.is_cut(id, other),
+            false => self.transport.network.links.is_cut(other, id),
         };
         let is_cut = |other, is_outgoing: bool| {
             is_cut(other, is_outgoing)
@@ -201,7 +204,7 @@ impl<N: Node> Simulator<'_, N> {
     pub(super) fn heal_all_but(&mut self, away: &[NodeId], claim: &Availability) {
         let cuts: Vec<_> = away.iter().flat_map(|node| self.lasting_cuts(*node, claim)).collect();
         self.end_network_faults();
-        cuts.into_iter().for_each(|(from, to)| _ = self.network.links.cut(from, to));
+        cuts.into_iter().for_each(|(from, to)| _ = self.transport.network.links.cut(from, to));
         for id in self.present_nodes() {
             let is_away = away.contains(&id);
             let stays_hung = is_away && self.has_hung_disk(id, claim);
@@ -222,14 +225,14 @@ impl<N: Node> Simulator<'_, N> {
                 }
             }
         }
-        self.timeline.mark_changed();
+        self.recorders.timeline.mark_changed();
     }
 
     /// Repairs all links, and delivers the messages that were held back.
     pub(super) fn end_network_faults(&mut self) {
-        self.replies = super::lost_replies::LostReplies::default();
+        self.transport.replies = super::lost_replies::LostReplies::default();
         let arrives = self.now + self.schedule.timing.latency;
-        for message in self.network.end_all_faults() {
+        for message in self.transport.network.end_all_faults() {
             let arrives = arrives + self.schedule.claim.region_latency(message.from, message.to);
             self.enqueue(arrives, Lane::Message, QueuedEvent::Deliver(message));
         }
@@ -237,7 +240,7 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Whether a node runs, and no link between it and these others works.
     pub(super) fn is_cut_off(&self, id: NodeId, others: &[NodeId]) -> bool {
-        let (process, links) = (&self.processes[id.index()], &self.network.links);
+        let (process, links) = (&self.processes[id.index()], &self.transport.network.links);
         let is_cut = |other: &NodeId| links.is_cut(id, *other) && links.is_cut(*other, id);
         !process.is_down() && !process.paused && others.iter().all(is_cut)
     }
@@ -249,7 +252,7 @@ impl<N: Node> Simulator<'_, N> {
         healthy: &[NodeId],
         claim: &Availability,
     ) -> String {
-        let (process, links) = (&self.processes[id.index()], &self.network.links);
+        let (process, links) = (&self.processes[id.index()], &self.transport.network.links);
         let mut parts = Vec::new();
         if process.is_down() || process.paused {
             return if process.paused { "was paused" } else { "was down" }.to_owned();

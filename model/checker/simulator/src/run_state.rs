@@ -88,7 +88,7 @@ impl<'a, N: Node> Nodes<'a, N> {
         let input_digests =
             (1..=schedule.nodes).map(|node| Seed(u64::from(node)).fork(0xd15c).0).collect();
         let (identities, message_contents) = Default::default();
-        simulator.state_tracker =
+        simulator.mode.state_tracker =
             Some(Box::new(StateTracker { input_digests, identities, message_contents }));
         simulator.start_all_nodes();
         while simulator.end.is_none() && simulator.has_steps_left() {
@@ -103,7 +103,9 @@ impl<N: Node> Simulator<'_, N> {
     /// Whether a step is due. With a harness, most steps wait for an answer first.
     fn has_steps_left(&self) -> bool {
         self.plan.next_time().is_some()
-            || (self.harness.is_some() && !self.manual && self.plan.awaits_answer())
+            || (self.environment.harness.is_some()
+                && !self.mode.manual
+                && self.plan.awaits_answer())
     }
 
     fn into_run_state(mut self) -> RunState<N> {
@@ -114,7 +116,7 @@ impl<N: Node> Simulator<'_, N> {
         let choices = if ended { Vec::new() } else { self.choices() };
         let next = if ended { None } else { self.next_effective_event() };
         let (active_faults, other_pending) = (self.active_faults(), self.other_pending());
-        let cuts = self.network.cuts().collect();
+        let cuts = self.transport.network.cuts().collect();
         self.end.get_or_insert(End::Open);
         RunState {
             trace: self.finish(),
@@ -153,19 +155,19 @@ impl<N: Node> Simulator<'_, N> {
     /// machines, then requests to be duplicated.
     pub(crate) fn active_faults(&self) -> Vec<ActiveFault> {
         let mut all = Vec::new();
-        let cuts = self.network.cuts().map(|(from, to)| format!("{from} -> {to}"));
+        let cuts = self.transport.network.cuts().map(|(from, to)| format!("{from} -> {to}"));
         let cuts: Vec<String> = cuts.collect();
-        if !cuts.is_empty() || self.network.links.has_flaps() {
+        if !cuts.is_empty() || self.transport.network.links.has_flaps() {
             let description = if cuts.is_empty() { "links that flap" } else { "cut" };
             let description = format!("{description}: {}", cuts.join(", "));
             all.push(ActiveFault { description, ended_by: Some(Fault::Heal) });
         }
-        for (from, to, held) in self.network.holds() {
+        for (from, to, held) in self.transport.network.holds() {
             let description = format!("hold {from} -> {to}: {held} messages held");
             let (from, to) = (NodeId::into(from), NodeId::into(to));
             all.push(ActiveFault { description, ended_by: Some(Fault::Release { from, to }) });
         }
-        for (from, to, step, queued) in self.network.pending_faults() {
+        for (from, to, step, queued) in self.transport.network.pending_faults() {
             let mut description = match step {
                 Some(step) => self.schedule.steps[step].action.to_string(),
                 None => format!("{from} -> {to}: one message waits to be overtaken"),
@@ -183,7 +185,7 @@ impl<N: Node> Simulator<'_, N> {
                 all.push(ActiveFault { description, ended_by });
             }
         }
-        for step in self.retries.waiting_steps() {
+        for step in self.clients.retries.waiting_steps() {
             let description = self.schedule.steps[step].action.to_string();
             all.push(ActiveFault { description, ended_by: None });
         }
@@ -227,7 +229,7 @@ pub fn run_and_pause<N: Node>(
 impl<N: Node> Simulator<'_, N> {
     /// Stores the content of a message that is just being sent, if the sender has reported it.
     pub(crate) fn record_message_content(&mut self, key: u64, from: NodeId, to: NodeId) {
-        if let Some(tracker) = &mut self.state_tracker
+        if let Some(tracker) = &mut self.mode.state_tracker
             && let Some(record) = self.trace.facts.last()
             && (record.node, record.time) == (from, self.now)
             && let Fact::Sent { to: receiver, term, message: content } = record.fact
@@ -270,6 +272,7 @@ impl<N: Node> Simulator<'_, N> {
             let (from, to) = (message.from, message.to);
             let nth = *counts.entry((from, to)).and_modify(|nth| *nth += 1).or_insert(1);
             let content = self
+                .mode
                 .state_tracker
                 .as_ref()
                 .and_then(|tracker| tracker.message_contents.get(&message.key))

@@ -68,8 +68,8 @@ impl<N: Node> Simulator<'_, N> {
     pub(crate) fn run_step(&mut self, step: usize) {
         self.end_idle_period(Some(step));
         let at = self.moment();
-        self.digest.write_word(at.time.0);
-        self.digest.write_word(self.plan.key(step));
+        self.recorders.digest.write_word(at.time.0);
+        self.recorders.digest.write_word(self.plan.key(step));
         self.record(None, None, || EventKind::Step(step));
         let schedule = self.schedule;
         match &schedule.steps[step].action {
@@ -80,7 +80,7 @@ impl<N: Node> Simulator<'_, N> {
                 }
                 Err(reason) => {
                     self.record_no_effect(step, reason);
-                    if self.harness.is_some() {
+                    if self.environment.harness.is_some() {
                         // The next step must not wait for an answer.
                         self.plan.operation_answered(step, false, self.now);
                     }
@@ -122,11 +122,11 @@ impl<N: Node> Simulator<'_, N> {
         step: usize,
         fault: &Fault,
     ) -> Result<FaultStart, NoEffectReason> {
-        self.timeline.mark_changed();
+        self.recorders.timeline.mark_changed();
         let unavailable = self.unavailable_units();
         let start = self.apply_fault(step, fault);
         self.assert_within_claim(fault, unavailable);
-        if let (Some(_), Ok(FaultStart::Now(node))) = (self.operator, &start) {
+        if let (Some(_), Ok(FaultStart::Now(node))) = (self.environment.operator, &start) {
             self.note_abstract_state(node.unwrap_or(NodeId(1)));
         }
         start
@@ -174,11 +174,11 @@ impl<N: Node> Simulator<'_, N> {
         {
             invariant!(self.schedule.claim.includes(kind), "`{fault}` is outside the fault model");
             self.trace.counts.faults[kind as usize] += 1;
-            if self.has_expectations {
+            if self.recorders.has_expectations {
                 let at = self.moment();
                 self.trace.expectations.first_fault.get_or_insert(at);
             }
-            self.timeline.fault_started(step, self.now);
+            self.recorders.timeline.fault_started(step, self.now);
         }
     }
 
@@ -199,7 +199,7 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     fn apply_fault(&mut self, step: usize, fault: &Fault) -> Result<FaultStart, NoEffectReason> {
-        self.processes.may_begin(&self.schedule.claim, fault, self.aborted)?;
+        self.processes.may_begin(&self.schedule.claim, fault, self.phase.aborted)?;
         self.refuse_in_quiet_period(fault)?;
         match fault {
             Fault::Crash { node, point } => self.crash_node(step, node, *point, DownCause::Crash),
@@ -258,7 +258,7 @@ impl<N: Node> Simulator<'_, N> {
             Fault::Manual(manual_step) => self.run_manual_step(manual_step),
             Fault::Retry { client, to } => self.retry_request(step, *client, to),
             Fault::DoubleRequest { nth, client, by } => {
-                self.retries.mark(*client, *nth, *by, step);
+                self.clients.retries.mark(*client, *nth, *by, step);
                 Ok(FaultStart::LaterAnywhere)
             }
             _ => self.apply_network_fault(step, fault),
@@ -282,7 +282,7 @@ impl<N: Node> Simulator<'_, N> {
         (name, argument): (&str, u64),
         lasts: Option<Duration>,
     ) -> Result<FaultStart, NoEffectReason> {
-        match self.operator {
+        match self.environment.operator {
             Some(_) if is_version_change(name) => self.change_version(step, node, name),
             Some(_) if name == schism_core::fault::REMOVE_MEMBER => self.act(node, name),
             _ => self.start_disturbance(step, node, (name, argument), lasts),
@@ -495,12 +495,12 @@ impl<N: Node> Simulator<'_, N> {
             return;
         };
         let key = Seed(self.plan.key(step)).fork(nth);
-        self.load_requests += 1;
+        self.clients.load_requests += 1;
         let turn = NodeId::from_index(nth as usize % self.processes.len());
         let node = self.resolve_server(to).or_else(|_| self.resolve_server(&turn.into()));
         let node = node.unwrap_or(turn);
-        let unique = FIRST_LOAD_VALUE + self.load_requests;
-        let op: Option<Op<N>> = match self.harness {
+        let unique = FIRST_LOAD_VALUE + self.clients.load_requests;
+        let op: Option<Op<N>> = match self.environment.harness {
             Some(harness) => harness.load_op(*client, &mut key.draws(), unique),
             None => Some(N::Spec::generate_background(&mut key.draws(), unique)),
         };

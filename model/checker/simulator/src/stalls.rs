@@ -2,9 +2,7 @@
 
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{DeferredAction, Simulator};
-use schism_core::fault::{
-    ActiveStall, END_OF_PREEMPTION, StallEvent, StallPlan, Target, ThreadDelay,
-};
+use schism_core::fault::{ActiveStall, END_OF_PREEMPTION, StallEvent, Target, ThreadDelay};
 use schism_core::node::Node;
 use schism_history::id::NodeId;
 use schism_history::seed::Seed;
@@ -35,7 +33,8 @@ impl<N: Node> Simulator<'_, N> {
     pub(super) fn end_stall(&mut self, id: NodeId, is_over: impl Fn(usize) -> bool) {
         let ended = self.process(id).io.host.stall.take_if(|stall| is_over(stall.step));
         let Some(ActiveStall { step, .. }) = ended else { return };
-        let last = self.trace.remarks.thread_delays.iter().rfind(|delay| delay.step == step);
+        let last =
+            self.trace.remarks.processes.thread_delays.iter().rfind(|delay| delay.step == step);
         if last.is_some_and(|delay| delay.until > self.now)
             && self.end.is_none()
             && !self.process(id).is_blocked()
@@ -48,7 +47,9 @@ impl<N: Node> Simulator<'_, N> {
     /// Records that no thread of a node stalls any longer.
     pub(super) fn drop_stall(&mut self, id: NodeId) {
         self.process(id).io.host.stall = None;
-        for delay in self.trace.remarks.thread_delays.iter_mut().filter(|delay| delay.node == id) {
+        for delay in
+            self.trace.remarks.processes.thread_delays.iter_mut().filter(|delay| delay.node == id)
+        {
             delay.until = delay.until.min(self.now);
         }
     }
@@ -56,9 +57,9 @@ impl<N: Node> Simulator<'_, N> {
     /// Records the stalls that have begun or ended in an event.
     pub(super) fn record_stalls(&mut self, node: NodeId) {
         let host = &mut self.process(node).io.host;
-        let (stall, events) = (host.stall, std::mem::take(&mut host.stall_events));
+        let (stall, events) = (host.stall, std::mem::take(&mut host.event.stall_events));
         for event in events {
-            let (at, delays) = (self.now, &mut self.trace.remarks.thread_delays);
+            let (at, delays) = (self.now, &mut self.trace.remarks.processes.thread_delays);
             match (event, stall) {
                 (StallEvent::Began(stalled), Some(ActiveStall { step, by, .. })) => {
                     delays.push(ThreadDelay {

@@ -62,7 +62,7 @@ impl<N: Node> Simulator<'_, N> {
     pub(crate) fn restart_later(&mut self, id: NodeId, exit: SupervisedExit) {
         self.go_down(id, DownCause::Exit);
         let now = self.now;
-        let is_calm = self.quiesce.is_some();
+        let is_calm = self.phase.quiesce.is_some();
         let supervisor = &mut self.process(id).supervisor;
         let backoff = if now < supervisor.stable_at { supervisor.delay } else { Duration::ZERO };
         let delay = exit.restart_after.max(backoff.saturating_mul(2).min(BACKOFF_MAX));

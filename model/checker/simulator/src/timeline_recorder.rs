@@ -85,11 +85,12 @@ impl<N: Node> Simulator<'_, N> {
     /// Updates the leader and fault intervals if something relevant has changed.
     #[inline]
     pub(crate) fn update_timeline(&mut self) {
-        if std::mem::take(&mut self.timeline.stable_leader_changed) {
-            let is_undisturbed =
-                !self.manual && self.noise.is_none() && !self.network.has_pending();
+        if std::mem::take(&mut self.recorders.timeline.stable_leader_changed) {
+            let is_undisturbed = !self.mode.manual
+                && self.transport.noise.is_none()
+                && !self.transport.network.has_pending();
             let leader = if is_undisturbed { find_stable_leader(self) } else { None };
-            self.timeline.recorder.record_stable_leader(leader, self.now);
+            self.recorders.timeline.recorder.record_stable_leader(leader, self.now);
         }
         self.update_fault_timeline();
     }
@@ -97,42 +98,42 @@ impl<N: Node> Simulator<'_, N> {
     /// Updates whether there is a leader, which nodes are down, and which faults are still active.
     #[inline]
     pub(crate) fn update_fault_timeline(&mut self) {
-        if std::mem::take(&mut self.timeline.faults_changed) {
+        if std::mem::take(&mut self.recorders.timeline.faults_changed) {
             self.record_fault_changes();
         }
     }
 
     #[cold]
     fn record_fault_changes(&mut self) {
-        let mut recorder = std::mem::take(&mut self.timeline.recorder);
+        let mut recorder = std::mem::take(&mut self.recorders.timeline.recorder);
         recorder.record_availability(self, self.now);
-        for (step, from) in std::mem::take(&mut self.timeline.started) {
+        for (step, from) in std::mem::take(&mut self.recorders.timeline.started) {
             if let Some((kind, until)) = self.end_condition(step) {
                 recorder.begin_fault(step, kind, until, from);
             }
         }
         recorder.end_faults(|interval, condition| self.end_of_fault(interval, condition));
-        self.timeline.recorder = recorder;
+        self.recorders.timeline.recorder = recorder;
     }
 
     /// Records the cuts that a step `available` keeps or makes as its own fault, unless one that lasts until all links
     /// work stands for them. They outlast a fault with a duration.
     pub(super) fn record_lasting_cuts(&mut self, step: usize) {
-        self.timeline.mark_changed();
+        self.recorders.timeline.mark_changed();
         self.update_fault_timeline();
-        let mut active = self.timeline.recorder.active_faults().iter();
+        let mut active = self.recorders.timeline.recorder.active_faults().iter();
         if !active.any(|(_, until)| matches!(until, EndCondition::Healed))
-            && !self.network.links.has_no_cuts()
+            && !self.transport.network.links.has_no_cuts()
         {
-            self.timeline.fault_started(step, self.now);
+            self.recorders.timeline.fault_started(step, self.now);
         }
     }
 
     /// Closes all open intervals at the end of the run.
     pub(crate) fn finish_timeline(&mut self) -> (FaultTimeline, Vec<StableLeaderInterval>) {
-        let recorder = std::mem::take(&mut self.timeline.recorder);
+        let recorder = std::mem::take(&mut self.recorders.timeline.recorder);
         let (mut timeline, stable_leaders) = recorder.finish(self.now);
-        if self.timeline.recording.fault_timeline {
+        if self.recorders.timeline.recording.fault_timeline {
             timeline.noise = self.trace.noise_faults.iter().map(|hit| hit.sent).collect();
         }
         (timeline, stable_leaders)
@@ -144,7 +145,12 @@ impl<N: Node> Simulator<'_, N> {
         let up = |node: NodeId| !self.processes[node.index()].is_down();
         let over = match condition {
             EndCondition::AtOnce => return Some(interval.span.from),
-            _ if self.quiesce.is_some() || self.aborted || self.suspends_faults => true,
+            _ if self.phase.quiesce.is_some()
+                || self.phase.aborted
+                || self.phase.suspends_faults =>
+            {
+                true
+            }
             EndCondition::Up(at, node) => {
                 let all = || (0..self.processes.len()).map(NodeId::from_index).all(up);
                 at <= now && node.map_or_else(all, up)
@@ -154,11 +160,12 @@ impl<N: Node> Simulator<'_, N> {
                 .filter(|other| self.schedule.claim.regions.are_together(node, *other))
                 .all(up),
             EndCondition::Resumed(node) => !self.processes[node.index()].paused,
-            EndCondition::Healed => self.network.links.has_no_cuts(),
+            EndCondition::Healed => self.transport.network.links.has_no_cuts(),
             EndCondition::FlapEnded => {
-                !self.network.links.is_flapping(interval.step) && !self.has_cut(interval.step)
+                !self.transport.network.links.is_flapping(interval.step)
+                    && !self.has_cut(interval.step)
             }
-            EndCondition::Released(from, to) => !self.network.links.is_held(from, to),
+            EndCondition::Released(from, to) => !self.transport.network.links.is_held(from, to),
             EndCondition::ClockCorrected(node) => {
                 self.processes[node.index()].clock.step != Some(interval.step)
             }
@@ -182,7 +189,7 @@ impl<N: Node> Simulator<'_, N> {
             | Fault::FileDamage { .. }
             | Fault::Stop { .. } => EndCondition::Up(self.now, node),
             Fault::Disturb { .. } | Fault::Act { .. }
-                if self.operator.is_some()
+                if self.environment.operator.is_some()
                     && (fault.action_name().is_some() || fault.as_version_change().is_some()) =>
             {
                 EndCondition::Up(self.now, node)
@@ -263,18 +270,19 @@ impl<N: Node> ObservedCluster for Simulator<'_, N> {
     }
 
     fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
-        self.network.links.is_cut(from, to)
+        self.transport.network.links.is_cut(from, to)
     }
 
     fn delivers(&self, from: NodeId, to: NodeId) -> bool {
-        !self.network.links.is_cut(from, to) && !self.network.links.is_held(from, to)
+        !self.transport.network.links.is_cut(from, to)
+            && !self.transport.network.links.is_held(from, to)
     }
 
     fn is_clear(&self, from: NodeId, to: NodeId) -> bool {
-        self.network.is_clear(from, to)
+        self.transport.network.is_clear(from, to)
     }
 
     fn configuration(&self) -> Option<Config> {
-        self.configurations.newest().or_else(|| self.trace.remarks.groups.main_config())
+        self.recorders.configurations.newest().or_else(|| self.trace.remarks.groups.main_config())
     }
 }

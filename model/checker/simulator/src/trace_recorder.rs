@@ -25,7 +25,7 @@ impl<N: Node> Simulator<'_, N> {
         if let Some(length) = segment.split_length.filter(|_| self.records_events()) {
             let link = [from, Some(to).filter(|id| !self.is_operator(*id))];
             let write = SplitWrite { at: self.now, link, first_part: segment.size, length };
-            self.trace.remarks.split_writes.push(write);
+            self.trace.remarks.processes.split_writes.push(write);
         }
     }
 

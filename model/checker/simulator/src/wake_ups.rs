@@ -52,7 +52,7 @@ impl<N: Node> Simulator<'_, N> {
         if !host.is_simulated {
             return Err("only programs and tokio services wake late".to_owned());
         }
-        host.late_wake = Some((step, by.min(Fault::WAKE_DELAY_MAX)));
+        host.wake_up.late_wake = Some((step, by.min(Fault::WAKE_DELAY_MAX)));
         self.defer(lasts, DeferredAction::EndMachineFault { node: id, step });
         Ok(FaultStart::Now(Some(id)))
     }
@@ -61,14 +61,15 @@ impl<N: Node> Simulator<'_, N> {
         let process = &mut self.processes[id.index()];
         process.paused = true;
         // Real execution pauses the programs of a target file by a signal.
-        process.io.host.was_stopped = self.wake_ups.keeps_kernel_running && self.operator.is_some();
+        process.io.host.wake_up.was_stopped =
+            self.transport.wake_ups.keeps_kernel_running && self.environment.operator.is_some();
     }
 
     /// Whether a message reaches the kernel of a node although its processes are paused.
     pub(super) fn reaches_paused_kernel(&self, id: NodeId, body: &N::Message) -> bool {
         let process = &self.processes[id.index()];
         N::tcp_segment(body).is_some()
-            && self.wake_ups.keeps_kernel_running
+            && self.transport.wake_ups.keeps_kernel_running
             && process.blocked_until.is_none()
             && process.pending_crash.is_none()
             && !self.is_slow(id)
@@ -81,21 +82,23 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Tells the machine of a node whether its threads wait for further inputs after the next event.
     pub(super) fn announce_further_inputs(&mut self, id: NodeId) {
-        let is_simultaneous = std::mem::take(&mut self.process(id).io.host.has_simultaneous_input)
-            || self.queue.next().is_some_and(|next| next.at == self.now)
-                && match self.queue.peek() {
-                    Some(QueuedEvent::Deliver(message)) => message.to == id,
-                    Some(QueuedEvent::Request { node, .. }) => *node == id,
-                    _ => false,
-                };
+        let is_simultaneous =
+            std::mem::take(&mut self.process(id).io.host.wake_up.has_simultaneous_input)
+                || self.queue.next().is_some_and(|next| next.at == self.now)
+                    && match self.queue.peek() {
+                        Some(QueuedEvent::Deliver(message)) => message.to == id,
+                        Some(QueuedEvent::Request { node, .. }) => *node == id,
+                        _ => false,
+                    };
         let process = &self.processes[id.index()];
         let has_more = process.paused
-            || self.wake_ups.joins_waiting && !process.waiting.is_empty()
-            || self.wake_ups.joins_simultaneous && is_simultaneous;
-        self.process(id).io.host.defers_threads = has_more && !self.is_slow(id);
-        self.process(id).io.host.is_paused = self.processes[id.index()].paused;
-        self.process(id).io.host.has_nagle = self.wake_ups.has_nagle;
-        self.process(id).io.host.interleaves_calls = self.wake_ups.interleaves_calls;
+            || self.transport.wake_ups.joins_waiting && !process.waiting.is_empty()
+            || self.transport.wake_ups.joins_simultaneous && is_simultaneous;
+        self.process(id).io.host.wake_up.defers_threads = has_more && !self.is_slow(id);
+        self.process(id).io.host.wake_up.is_paused = self.processes[id.index()].paused;
+        self.process(id).io.host.wake_up.has_nagle = self.transport.wake_ups.has_nagle;
+        self.process(id).io.host.wake_up.interleaves_calls =
+            self.transport.wake_ups.interleaves_calls;
     }
 }
 
@@ -107,6 +110,6 @@ impl<N: Node> Run<'_, '_, N> {
         if let Some(segment) = N::tcp_segment(body) {
             self.0.record_split_write(None, id, segment);
         }
-        self.0.process(id).io.host.has_simultaneous_input = has_more;
+        self.0.process(id).io.host.wake_up.has_simultaneous_input = has_more;
     }
 }

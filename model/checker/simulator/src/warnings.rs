@@ -39,13 +39,13 @@ fn has_recovered(end: &End, remarks: &Remarks) -> bool {
     };
     lagging.is_empty()
         && disagreeing.is_empty()
-        && remarks.missed_claim.is_none()
-        && remarks.unconverged.is_none()
+        && remarks.ending.missed_claim.is_none()
+        && remarks.ending.unconverged.is_none()
 }
 
 /// Takes the verdict from a run that a slowed computation may have kept from recovering.
 pub(super) fn excuse_slowed_computation(end: &mut End, remarks: &mut Remarks) {
-    if let Some(reason) = remarks.slowed_computation.take()
+    if let Some(reason) = remarks.symptoms.slowed_computation.take()
         && (!has_recovered(end, remarks) || remarks.violation.is_some())
     {
         remarks.violation = None;
@@ -57,7 +57,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Records the warnings that a node has raised.
     #[cold]
     pub(super) fn take_warnings(&mut self, id: NodeId) {
-        for warning in std::mem::take(&mut self.process(id).io.host.warnings) {
+        for warning in std::mem::take(&mut self.process(id).io.host.event.warnings) {
             warning.at(self.now).add_to(&mut self.trace.remarks.warnings);
         }
     }
@@ -70,14 +70,20 @@ impl<N: Node> Simulator<'_, N> {
     pub(super) fn survey_threads(&mut self, id: NodeId, scope: SurveyScope) -> Option<Survey> {
         use WarningKind::{BusyLoop, Deadlock, Exception, ForcedStop, HiddenCrash};
         let mut survey = self.survey(id, scope)?;
-        self.process(id).io.host.warnings.extend_from_slice(&survey.warnings);
+        self.process(id).io.host.event.warnings.extend_from_slice(&survey.warnings);
         self.take_warnings(id);
         self.find_busy_thread(id, &survey);
         let remarks = &mut self.trace.remarks;
-        remarks.checked_warnings.extend([Exception, HiddenCrash, ForcedStop, BusyLoop, Deadlock]);
-        remarks.waiting_threads.extend(survey.waits.drain(..).map(|wait| (id, wait)));
-        remarks.slowed_computation =
-            remarks.slowed_computation.take().or(survey.slowed_computation.take());
+        remarks.symptoms.checked_warnings.extend([
+            Exception,
+            HiddenCrash,
+            ForcedStop,
+            BusyLoop,
+            Deadlock,
+        ]);
+        remarks.ending.waiting_threads.extend(survey.waits.drain(..).map(|wait| (id, wait)));
+        remarks.symptoms.slowed_computation =
+            remarks.symptoms.slowed_computation.take().or(survey.slowed_computation.take());
         Some(survey)
     }
 
@@ -89,7 +95,7 @@ impl<N: Node> Simulator<'_, N> {
         let kind = WarningKind::BusyLoop;
         let found = survey.warnings.iter().rfind(|it| it.kind == kind).cloned();
         // A machine counts only the pauses between the calls of a loop.
-        let idle = self.schedule.idle().unwrap_or_default() / 2;
+        let idle = self.schedule.header.idle.unwrap_or_default() / 2;
         let suspect = match self.end {
             None => found,
             Some(_) if time < idle => None,
@@ -97,13 +103,13 @@ impl<N: Node> Simulator<'_, N> {
                 Some(Warning::new(kind, id, "", "has a thread that runs without waiting"))
             }),
         };
-        self.trace.remarks.suspicions.extend(suspect.map(|it| it.at(self.now)));
+        self.trace.remarks.symptoms.suspicions.extend(suspect.map(|it| it.at(self.now)));
     }
 
     /// Reports the threads that wait on a connection which their server no longer has. Another thread may enforce a
     /// timeout, so that is a warning only long after the faults have ended.
     fn find_half_open_connections(&mut self, surveys: &BTreeMap<NodeId, Survey>) {
-        let waited = self.trace.remarks.quiesced_at.map(|at| self.now.since(at));
+        let waited = self.trace.remarks.ending.quiesced_at.map(|at| self.now.since(at));
         let is_late = waited.is_some_and(|time| time >= IDLE_TIME);
         let mut is_checked = !surveys.is_empty();
         for (id, survey) in surveys {
@@ -138,21 +144,25 @@ impl<N: Node> Simulator<'_, N> {
                     warning.with_weight(Weight::Suspicion).add_to(&mut remarks.warnings);
                 } else {
                     is_checked &= !is_only_user;
-                    remarks.suspicions.extend(is_only_user.then_some(warning));
+                    remarks.symptoms.suspicions.extend(is_only_user.then_some(warning));
                     remarks.notes.push((HALF_OPEN_LABEL, format!("{client} {text}")));
                 }
             }
         }
-        self.trace.remarks.checked_warnings.extend(is_checked.then_some(WarningKind::HalfOpen));
+        self.trace
+            .remarks
+            .symptoms
+            .checked_warnings
+            .extend(is_checked.then_some(WarningKind::HalfOpen));
     }
 
     /// Ends the idle period before a step, or else before the quiesce phase.
     pub(super) fn end_idle_period(&mut self, step: Option<usize>) {
-        let idle = &self.trace.remarks.idle;
+        let idle = &self.trace.remarks.symptoms.idle;
         if !idle.is_closed && self.now.since(idle.since) >= IDLE_MIN && self.is_undisturbed() {
             self.record_idle_period();
         }
-        let idle = &mut self.trace.remarks.idle;
+        let idle = &mut self.trace.remarks.symptoms.idle;
         idle.restart(self.now);
         match step.map(|step| &self.schedule.steps[step].action) {
             Some(Action::Fault(fault)) if has_lasting_effect(fault) => idle.is_closed = true,
@@ -174,14 +184,14 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     fn is_undisturbed(&self) -> bool {
-        let links = &self.network.links;
-        let last_change = self.trace.remarks.life_changes.last();
-        self.noise.is_none()
-            && !self.manual
+        let links = &self.transport.network.links;
+        let last_change = self.trace.remarks.processes.life_changes.last();
+        self.transport.noise.is_none()
+            && !self.mode.manual
             && self.started_tests().all(|step| self.plan.is_answered(step))
             && links.has_no_cuts()
             && !links.has_flaps()
-            && self.network.has_no_link_faults()
+            && self.transport.network.has_no_link_faults()
             && last_change.is_none_or(|change| self.now.since(change.at.time) >= IDLE_MIN)
             && self.processes.iter().all(|process| {
                 let is_fit = !process.may_be_unavailable() && !process.damaged;
@@ -192,7 +202,7 @@ impl<N: Node> Simulator<'_, N> {
 
     #[cold]
     fn record_idle_period(&mut self) {
-        let idle = &mut self.trace.remarks.idle;
+        let idle = &mut self.trace.remarks.symptoms.idle;
         let mut period = idle.period_until(self.now);
         if let Some(step) = idle.first_fault.take()
             && self.plan.step_record(step).took_effect
@@ -204,7 +214,7 @@ impl<N: Node> Simulator<'_, N> {
             period.outage = Some(Outage { step, text: text.unwrap_or_default() });
         }
         (period.writes, period.has_formed) =
-            (self.started_tests().count(), self.operator.is_some());
+            (self.started_tests().count(), self.environment.operator.is_some());
         for write in self.trace.history.operations.iter().filter(|it| !N::Spec::is_read(&it.op)) {
             period.writes += 1;
             period.has_formed |= matches!(write.outcome, Outcome::Ok(_));
@@ -217,7 +227,7 @@ impl<N: Node> Simulator<'_, N> {
                 }
             }
         }
-        self.trace.remarks.idle.periods.push(period);
+        self.trace.remarks.symptoms.idle.periods.push(period);
     }
 
     /// Completes the warnings at the end of the run. A run for a report also notes where threads wait.
@@ -227,10 +237,10 @@ impl<N: Node> Simulator<'_, N> {
         let scope = match &self.end {
             None | Some(End::Unreliable { .. } | End::Panicked(_)) => return,
             // The programs of a target file get the same request in each run, so that a recorded one can reuse their results.
-            Some(_) if !self.trace.recording.events && self.operator.is_none() => {
+            Some(_) if !self.trace.recording.events && self.environment.operator.is_none() => {
                 SurveyScope::Warnings
             }
-            Some(End::Open | End::LimitReached { .. }) if remarks.missed_claim.is_none() => {
+            Some(End::Open | End::LimitReached { .. }) if remarks.ending.missed_claim.is_none() => {
                 SurveyScope::Locks
             }
             Some(end) if has_recovered(end, remarks) => SurveyScope::Locks,
@@ -242,7 +252,7 @@ impl<N: Node> Simulator<'_, N> {
         self.find_half_open_connections(&surveys);
         if surveys.values().any(|it| it.busy_for.is_some()) {
             // The run has ended too early to tell.
-            self.trace.remarks.checked_warnings.remove(&WarningKind::BusyLoop);
+            self.trace.remarks.symptoms.checked_warnings.remove(&WarningKind::BusyLoop);
         }
         let mut actions = self.schedule.steps.iter().map(|step| &step.action);
         let remarks = &mut self.trace.remarks;
@@ -250,7 +260,7 @@ impl<N: Node> Simulator<'_, N> {
             && self.end.as_ref().is_some_and(|end| has_recovered(end, remarks))
             && !actions.any(|it| matches!(it, Action::Fault(fault) if changes_programs(fault)))
         {
-            remarks.workers.extend(surveys.iter().map(|(id, it)| (*id, it.workers)));
+            remarks.symptoms.workers.extend(surveys.iter().map(|(id, it)| (*id, it.workers)));
         }
     }
 }

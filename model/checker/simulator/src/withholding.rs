@@ -23,7 +23,8 @@ impl<N: Node> Simulator<'_, N> {
     pub(super) fn withholds(&mut self, message: &MessageInTransit<N>) -> bool {
         let place = (self.now, message.from, message.to);
         let mut is_withheld = false;
-        for delivery in self.withheld.iter_mut().filter(|it| (it.at, it.from, it.to) == place) {
+        for delivery in self.mode.withheld.iter_mut().filter(|it| (it.at, it.from, it.to) == place)
+        {
             if delivery.text == trace_recorder::brief(&message.body) {
                 is_withheld |= delivery.earlier == 0;
                 delivery.earlier = delivery.earlier.wrapping_sub(1);

@@ -92,7 +92,7 @@ impl NodeCommand {
     /// Makes saved failures and suggested commands start the same nodes in the same way.
     pub(crate) fn repeat_in_reports(&self, settings: &mut Settings) {
         let text = |(name, value)| format!(" --{name} {}", quote::shell(value));
-        settings.node_options = self.run_options().into_iter().map(text).collect();
+        settings.invocation.node_options = self.run_options().into_iter().map(text).collect();
         let secrets = Secrets::of_command(&self.command);
         let mut words = self.command.clone();
         for index in 0..words.len() {
@@ -104,7 +104,7 @@ impl NodeCommand {
                 .strip_prefix(&option)
                 .map_or_else(|| secrets.hidden(words[index].clone()), str::to_owned);
         }
-        settings.node_command = Some(quote::shell_words(&words));
+        settings.invocation.node_command = Some(quote::shell_words(&words));
     }
 
     /// The names and values of the options that a replay must repeat.

@@ -83,7 +83,7 @@ impl<'a> Invocation<'a> {
         let Target(mut check) = self.many_cases(&entry.name, &Target(check));
         check.settings.replay_saved_first = true;
         check.settings.aliases.clone_from(&entry.aliases);
-        check.settings.keeps_going = args.keep_going;
+        check.settings.invocation.keeps_going = args.keep_going;
         Target(match args.paths {
             Some(bounds) => follow_paths(check, bounds),
             None => check,
@@ -106,7 +106,7 @@ impl<'a> Invocation<'a> {
             .for_schedule(&self.replay, self.presentation, &self.stop, runs)
             .with_shrink_time(self.args.shrink_seconds)
             .with_limits(&self.args.limits);
-        target.0.settings.page = self.args.outputs.html.file().map(Path::to_owned);
+        target.0.settings.invocation.page = self.args.outputs.html.file().map(Path::to_owned);
         target.0.settings.save = self.save_folder();
         target
     }
@@ -120,7 +120,7 @@ impl<'a> Invocation<'a> {
             let text = "--faults has no effect without a kind of fault; name one with --nemesis";
             warnings.push(text.to_owned());
         }
-        if args.shape.longest_timeout.is_some() && check.subject.records_measures {
+        if args.shape.longest_timeout.is_some() && check.subject.recorded.records_measures {
             warnings.push("--longest-timeout has no effect on measurements".to_owned());
         }
         if args.further.sabotage && !check.capabilities().controls_events() {
@@ -145,7 +145,7 @@ impl<'a> Invocation<'a> {
             .with_limits(&args.limits)
             .with_claim(args.shape.nemesis.clone())
             .saving_in(self.save_folder());
-        check.subject.records_measures |= args.further.measure;
+        check.subject.recorded.records_measures |= args.further.measure;
         if let Some(time) = args.shape.longest_timeout {
             check = check.longest_timeout(time);
         }
@@ -156,8 +156,8 @@ impl<'a> Invocation<'a> {
             check.settings.sabotage = Thoroughness::Full;
         }
         let settings = &mut check.settings;
-        settings.page = args.outputs.html.file().map(Path::to_owned);
-        settings.time_spent = self.time_spent;
+        settings.invocation.page = args.outputs.html.file().map(Path::to_owned);
+        settings.invocation.time_spent = self.time_spent;
         settings.tries_neighbours &= !args.regressions.no_neighbours;
         settings.effort.jobs = args.jobs.unwrap_or_default() as usize;
         settings.effort.time = args.seconds;

@@ -165,11 +165,15 @@ fn plan_faults<'a>(
 pub(super) fn measured(entry: &Entry, args: &args::Matrix, claim: Option<Nemesis>) -> Target {
     let mut target = entry
         .target
-        .for_cases(&SuggestedCommand::default(), Presentation::default(), &StopFlag::default())
+        .for_cases(
+            &SuggestedCommand::new("schism", "replay"),
+            Presentation::default(),
+            &StopFlag::default(),
+        )
         .with_cases(Some(args.cases), Some(args.seed))
         .with_limits(&args.limits)
         .with_claim(claim);
-    target.0.subject.records_measures = true;
+    target.0.subject.recorded.records_measures = true;
     target
 }
 

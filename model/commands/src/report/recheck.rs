@@ -101,7 +101,7 @@ fn replay(
     let stop = if target.repeats() { StopFlag::default() } else { cli.stop_flag() };
     let (command, runs) = (program.replay(), ReplayRuns::new(None));
     let mut target = target.for_schedule(&command, Presentation::of(console), &stop, &runs);
-    target.0.settings.skips_reruns = true;
+    target.0.settings.invocation.skips_reruns = true;
     target.0.settings.tries_neighbours &= !skips_neighbours;
     let output = target.replay(&input.saved, input.file, Exports::default())?;
     Ok((output.replayed, output.checked))

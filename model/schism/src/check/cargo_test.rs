@@ -30,7 +30,7 @@ pub(crate) fn run_test(mut engine: Engine) {
     if engine.subject.name.is_empty() {
         engine.subject.name = test_name(Location::caller());
     }
-    engine.subject.is_test = true;
+    engine.subject.origin.is_test = true;
     let (name, id) = (engine.subject.name.clone(), engine.subject.owner().id());
     if engine.settings.save == Some(default_root()) {
         warn_of_orphans();
@@ -76,7 +76,7 @@ pub(super) fn report_schedule(mut engine: Engine, schedule: Schedule<AnyOp>) -> 
     if engine.subject.name.is_empty() {
         engine.subject.name = test_name(Location::caller());
     }
-    (engine.subject.is_test, engine.subject.is_state_machine_test) = (true, true);
+    (engine.subject.origin.is_test, engine.subject.origin.is_state_machine_test) = (true, true);
     let engine = engine.prepare().ok()?;
     let found = shrink_failure(&engine, schedule, &Cost::default(), &mut |_, _| {})?;
     let mut checked = CheckReport::new(&engine.subject.name);
@@ -117,13 +117,13 @@ fn run_as_test(mut engine: Engine, name: &str) -> Result<CheckReport, Error> {
         let shard = shard.parse().map_err(|error: Error| error.with_context(context))?;
         engine.settings.set_shard(shard);
     }
-    engine.settings.has_run_folder = true;
+    engine.settings.invocation.has_run_folder = true;
     let columns = env_var("COLUMNS").and_then(|columns| columns.parse().ok());
-    engine.settings.columns = columns.unwrap_or_default();
-    let searches_further = engine.settings.has_default_cases;
+    engine.settings.invocation.columns = columns.unwrap_or_default();
+    let searches_further = engine.settings.budget.has_default_cases;
     let id = engine.subject.owner().id();
     let folder = report_folder(&id);
-    engine.settings.page = folder.as_ref().map(|folder| folder.join("last.html"));
+    engine.settings.invocation.page = folder.as_ref().map(|folder| folder.join("last.html"));
     engine.settings.corpus = folder.filter(|_| searches_further).map(|at| at.join("corpus"));
     if let Some(folder) = env_var("SCHISM_CORPUS") {
         // `report` uses the full name only for tests that share their name with another.

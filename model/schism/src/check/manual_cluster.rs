@@ -234,7 +234,10 @@ impl<N: Node> Cluster<N> {
         let verdict = self.check.require_denied_warnings(&schedule, verdict);
         let has_requests =
             schedule.steps.iter().any(|it| matches!(it.action, Action::Request { .. }));
-        if verdict != RunVerdict::Held || self.check.subject.checks_answers || !has_requests {
+        if verdict != RunVerdict::Held
+            || self.check.subject.promises.checks_answers
+            || !has_requests
+        {
             return Ok(verdict);
         }
         let strictest = self.check.clone().linearizable().into_cases();

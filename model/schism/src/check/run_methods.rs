@@ -6,7 +6,6 @@ use super::cargo_test::{run_test, test_name};
 use super::open_explorer::{explore, open_explorer};
 use super::{Check, CheckReport, ReplayResult, RunVerdict, ScenarioResult, ScheduleOf};
 use crate::engine::execute::Engine;
-use crate::engine::explain::{report_failure, to_saved_failure};
 use crate::engine::hunt::calibration::{find_false_alarms, hunt_once};
 use crate::engine::hunt::evaluation::{evaluate, evaluate_schedule, steady_load};
 use crate::engine::run::run_scenario::{
@@ -28,7 +27,6 @@ use schism_core::node::{Node, Op};
 use schism_core::schedule::Schedule;
 use schism_history::error::Error;
 use schism_history::seed::Seed;
-use schism_history::verdict::Violation;
 use schism_recording::trace::{Digest, Trace};
 use schism_report::explain::Report;
 use schism_search::any_node::{AnyNode, AnyOp, erase, erase_without_views, restore};
@@ -74,21 +72,7 @@ impl<N: Node> Check<N> {
     /// not end.
     #[track_caller]
     pub fn try_run(self, progress: &mut dyn FnMut(u64)) -> Result<CheckReport, Error> {
-        self.try_run_announcing(progress, &mut |_| {})
-    }
-
-    /// Like [`Check::try_run`]. `announce` receives a line as soon as a case fails, and then at most one
-    /// a second while the schedule shrinks.
-    ///
-    /// # Errors
-    /// As for [`Check::try_run`].
-    #[track_caller]
-    pub fn try_run_announcing(
-        self,
-        progress: &mut dyn FnMut(u64),
-        announce: &mut dyn FnMut(&str),
-    ) -> Result<CheckReport, Error> {
-        self.try_run_reporting(progress, announce, &mut |_| {})
+        self.try_run_reporting(progress, &mut |_| {}, &mut |_| {})
     }
 
     /// Like [`Check::try_run_announcing`]. If the search keeps going, `on_report` receives the report on each failure as
@@ -138,23 +122,9 @@ impl<N: Node> Check<N> {
         find_false_alarms(self.engine(), seed, cases, jobs, progress)
     }
 
-    /// Replays a saved failure, and runs as many of its neighbours as the settings ask for cases.
-    /// If a neighbour fails although the schedule itself does not, it is shrunk and saved.
-    ///
-    /// # Errors
-    /// The schedule cannot be parsed, or a run does not end.
-    pub fn confirm(
-        self,
-        saved: &SavedFailure,
-        path: Option<&Path>,
-        progress: &mut dyn FnMut(u64),
-    ) -> Result<Confirmation, Error> {
-        Ok(self.confirm_with_entries(saved, path, progress)?.0)
-    }
-
     /// Like [`Check::confirm`]. Also returns the entries for a report.
     #[doc(hidden)]
-    pub fn confirm_with_entries(
+    pub fn confirm(
         self,
         saved: &SavedFailure,
         path: Option<&Path>,
@@ -184,27 +154,6 @@ impl<N: Node> Check<N> {
         explore(self.engine())
     }
 
-    /// Repeats a counterexample as a fully recorded run, and writes its report to `checked`.
-    pub fn report_failure(
-        &self,
-        checked: &mut CheckReport,
-        counterexample: &Counterexample<Op<N>>,
-        file: Option<&Path>,
-    ) {
-        let schedule = erase::<N::Spec>().schedule(&counterexample.schedule);
-        report_failure(&self.engine(), checked, &counterexample.with_schedule(schedule), file);
-    }
-
-    /// Creates the content of a file from a failing schedule.
-    pub fn to_saved_failure(
-        &self,
-        schedule: &Schedule<Op<N>>,
-        violation: &Violation,
-        origin: &str,
-    ) -> SavedFailure {
-        to_saved_failure(&self.engine(), &erase::<N::Spec>().schedule(schedule), violation, origin)
-    }
-
     /// Runs a scenario once, and reports which of its expectations were met. `name` is its name in
     /// the report.
     ///
@@ -214,24 +163,9 @@ impl<N: Node> Check<N> {
         run_scenario(self.engine(), name, scenario)
     }
 
-    /// Shrinks a saved failure. With `refresh`, a schedule that no longer fails as it did is
-    /// replaced by its first neighbour that does; the settings limit how many are tried. Returns
-    /// `None` if none of them fails.
-    ///
-    /// # Errors
-    /// The schedule cannot be parsed, or it passes and `refresh` is false.
-    pub fn shrink_saved(
-        self,
-        saved: &SavedFailure,
-        refresh: bool,
-        progress: &mut dyn FnMut(u64),
-    ) -> Result<Option<SavedShrinkResult>, Error> {
-        Ok(self.shrink_with_entries(saved, refresh, progress)?.map(|(result, _)| result))
-    }
-
     /// Like [`Check::shrink_saved`]. Also returns the entries of the report.
     #[doc(hidden)]
-    pub fn shrink_with_entries(
+    pub fn shrink_saved(
         self,
         saved: &SavedFailure,
         refresh: bool,

@@ -92,7 +92,10 @@ fn assert_report(checked: Result<CheckReport, Error>, verdict: CheckVerdict, par
 fn time_out(run: &mut Run) {
     for (index, operation) in run.history.operations.iter_mut().enumerate().skip(1) {
         operation.outcome = Outcome::Unknown;
-        run.remarks.errors.push((index, if index == 1 { "reset" } else { "busy" }.to_owned()));
+        run.remarks
+            .clients
+            .errors
+            .push((index, if index == 1 { "reset" } else { "busy" }.to_owned()));
     }
 }
 
@@ -158,10 +161,14 @@ fn a_failure_that_needs_a_shortened_settle_time_is_not_reported() {
 fn a_find_is_announced_at_once_and_reported_after_a_stop() {
     let check = system(fail_by_size);
     let stop = check.settings.stop.clone();
-    let checked = check.try_run_announcing(&mut |_| {}, &mut |line| {
-        assert!(line.starts_with("system: found store: lost; shrinking"), "{line}");
-        stop.request();
-    });
+    let checked = check.try_run_reporting(
+        &mut |_| {},
+        &mut |line| {
+            assert!(line.starts_with("system: found store: lost; shrinking"), "{line}");
+            stop.request();
+        },
+        &mut |_| {},
+    );
     assert_report(
         checked,
         CheckVerdict::Fail,

@@ -150,7 +150,7 @@ fn save_and_report(mut engine: Engine, schedule: Schedule<AnyOp>) -> Option<Stri
     if engine.subject.name.is_empty() {
         engine.subject.name = running_test().unwrap_or_default();
     }
-    engine.subject.is_test = true;
+    engine.subject.origin.is_test = true;
     let text = schedule.to_string();
     // Ignore errors: the report has the shrunk schedule, and must not be lost for the sake of this file.
     let _ =

@@ -11,7 +11,7 @@ use crate::engine::hunt::{
 use crate::engine::saved::replay::judge_saved;
 use crate::engine::shrink::{shrink_failure, shrink_hunt_failure};
 use crate::engine::trials::cases::generate_schedule;
-use crate::internal::{CoverageModel, HuntResult, Stopwatch};
+use crate::internal::{HuntResult, Stopwatch};
 use schism_core::node::{Node, Op};
 use schism_core::sabotage::SabotageResult;
 use schism_core::schedule::Schedule;
@@ -24,7 +24,6 @@ use schism_search::any_node::{AnyOp, erase, restore, with_original_trace};
 use schism_search::counterexample::{Cost, Counterexample};
 use schism_search::saved_failure::SavedFailure;
 use std::any::Any;
-use std::sync::Arc;
 
 /// Returns the schedule of the case with this number.
 type CaseSchedules<'a, O> = &'a dyn Fn(u64) -> Schedule<O>;
@@ -62,18 +61,6 @@ impl<N: Node> Subject<N> {
     ) -> Result<HuntResult<Op<N>>, Error> {
         let result = run_hunt(&self.engine(settings), progress, &mut restoring::<N>(on_failure))?;
         Ok(result.map_operations(restore::<N::Spec>().op))
-    }
-
-    /// The same as [`Subject::hunt`].
-    #[deprecated = "use `hunt`"]
-    pub fn hunt_guided(
-        &self,
-        _model: Arc<dyn CoverageModel>,
-        settings: &Settings,
-        progress: &mut dyn FnMut(u64),
-        on_failure: &mut dyn FnMut(&Schedule<Op<N>>, &Violation),
-    ) -> Result<HuntResult<Op<N>>, Error> {
-        self.hunt(settings, progress, on_failure)
     }
 
     /// The initial results of a worker.

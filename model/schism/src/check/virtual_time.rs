@@ -146,7 +146,8 @@ impl<N: Node> Check<N> {
     pub fn with_time_of(mut self, erased: &Check<AnyNode>) -> Self {
         let subject = &mut self.subject;
         subject.own_runner = Arc::new(Restored(erased.subject.active_runner().clone()));
-        (subject.runner, subject.deterministic) = (None, erased.subject.deterministic);
+        (subject.runner, subject.promises.deterministic) =
+            (None, erased.subject.promises.deterministic);
         subject.programs.clone_from(&erased.subject.programs);
         self
     }

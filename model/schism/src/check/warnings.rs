@@ -17,13 +17,13 @@ impl<N: Node> Check<N> {
     ///
     /// A denied kind is a property with a name such as `no deadlock`. If no run could show that kind, the pass says so.
     pub fn warning(mut self, kind: WarningKind, level: WarningLevel) -> Check<N> {
-        if self.subject.warning_levels.of(kind) == WarningLevel::Deny {
+        if self.subject.promises.warning_levels.of(kind) == WarningLevel::Deny {
             let name = kind.property();
             self.subject
                 .properties
                 .retain(|it| !matches!(it, Judge::Added(it) if it.name() == name));
         }
-        self.subject.warning_levels.set(kind, level);
+        self.subject.promises.warning_levels.set(kind, level);
         // No single run can show weak checks.
         if level == WarningLevel::Deny && kind != WarningKind::WeakChecks {
             self.subject.add(Arc::new(DeniedWarning::new(kind)));
@@ -36,7 +36,7 @@ impl<N: Node> Check<N> {
         let remarks = self.subject.run(schedule, Recording::default()).remarks;
         let mut account = Account::default();
         // The caller gets no failure, so the warnings that show a bug are listed too.
-        let mut levels = self.subject.warning_levels;
+        let mut levels = self.subject.promises.warning_levels;
         for kind in WarningKind::ALL.iter().copied() {
             if levels.of(kind) == WarningLevel::Auto {
                 levels.set(kind, WarningLevel::Warn);
@@ -52,7 +52,7 @@ impl<N: Node> Check<N> {
         schedule: &Schedule<Op<N>>,
         verdict: RunVerdict,
     ) -> RunVerdict {
-        let levels = self.subject.warning_levels;
+        let levels = self.subject.promises.warning_levels;
         if verdict != RunVerdict::Held || levels.denied().next().is_none() {
             return verdict;
         }

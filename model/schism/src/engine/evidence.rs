@@ -59,10 +59,10 @@ pub(crate) fn missing_evidence(
         return Some(reason);
     }
     let mut tally = Tally { evidence: run_evidence(trace), ..Tally::default() };
-    tally.evidence.merge(&trace.remarks.evidence_without_faults);
+    tally.evidence.merge(&trace.remarks.clients.evidence_without_faults);
     tally.add_outcomes(trace);
     *tally.account_mut() = run_account(trace);
-    tally.account_mut().merge(&subject.unchecked);
+    tally.account_mut().merge(&subject.promises.unchecked);
     count_properties(subject, (trace, schedule.nodes), true, tally.account_mut());
     tally.missing_evidence(scope).into_iter().next()
 }
@@ -99,7 +99,7 @@ pub(crate) fn try_without_faults(
         }
     }
     if scope == Scope::Regression {
-        trace.remarks.evidence_without_faults = run_evidence(&run);
+        trace.remarks.clients.evidence_without_faults = run_evidence(&run);
     }
 }
 

@@ -393,7 +393,7 @@ impl Engine {
     /// The engine that prefers the failure of a file, if a run has several.
     pub(crate) fn looking_for(&self, saved: &SavedFailure) -> Engine {
         let mut engine = self.clone();
-        engine.subject.saved_failure.clone_from(&saved.failure);
+        engine.subject.failures.saved_failure.clone_from(&saved.failure);
         engine.subject.follow(saved.migration());
         engine.subject.options.waits_out_livelocks =
             saved.failure.as_ref().is_some_and(|it| it.wide_clause() != LIVELOCK);

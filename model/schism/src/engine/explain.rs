@@ -83,7 +83,8 @@ pub(crate) fn report_failure(
     context.has_harmful_continuation = checked.record.harm.iter().any(|it| it.failure.is_some());
     context.harm = checked.record.harm.as_ref().map(|harm| harm.text.clone());
     let next = suggested_commands(&engine.subject, &engine.settings, counterexample, file);
-    let mut entries = failure_report(&context, decisive.as_ref(), &next, engine.settings.columns);
+    let mut entries =
+        failure_report(&context, decisive.as_ref(), &next, engine.settings.invocation.columns);
     entries.insert_causes(relevant_notes(&trace, &counterexample.violation));
     checked.set_report(entries);
     let article = || Box::new(failure_article(&context, decisive.as_ref(), &next));
@@ -92,7 +93,7 @@ pub(crate) fn report_failure(
     checked.record.identity = Some(Identity::of_run(&counterexample.violation, &trace));
     checked.nodes = counterexample.schedule.nodes;
     checked.counterexample = Some(CounterexampleSummary::of(&engine.subject, counterexample, file));
-    if engine.settings.has_run_folder {
+    if engine.settings.invocation.has_run_folder {
         let Counterexample { schedule, violation, .. } = counterexample;
         let saved = saved_failure_of_run(
             &engine.subject,
@@ -138,7 +139,8 @@ fn relevant_notes<'a>(
     reported: &Violation,
 ) -> impl Iterator<Item = &'a (&'static str, String)> {
     // If a test fails during a fault, the end of the connection may still be on its way.
-    let has_waited = reported.failure.is_about_progress() || trace.remarks.quiesced_at.is_some();
+    let has_waited =
+        reported.failure.is_about_progress() || trace.remarks.ending.quiesced_at.is_some();
     let is_hang = may_be_hang(&reported.failure) && has_waited;
     trace.remarks.notes.iter().filter(move |(label, _)| is_hang || *label != HALF_OPEN_LABEL)
 }
@@ -152,9 +154,9 @@ fn next_runs(
     let (subject, settings) = (&engine.subject, &engine.settings);
     let replay = replay.filter(|_| subject.policy().has_costly_programs)?;
     if found.cost.case > 0 && !found.confidence.is_shrinking_complete {
-        return Some((ReportTopic::Shrink, replay.for_subcommand("shrink", &[])?));
+        return Some((ReportTopic::Shrink, replay.for_subcommand("shrink", &[])));
     }
-    let explain = replay.for_subcommand("replay", &["--explain"])?;
+    let explain = replay.for_subcommand("replay", &["--explain"]);
     (engine.is_quick || skips_reruns(subject, settings)).then_some((ReportTopic::Explain, explain))
 }
 
@@ -165,7 +167,7 @@ pub(crate) fn replay_of_file(
     file: &Path,
     flags: &[&str],
 ) -> Option<SuggestedCommand> {
-    let mut command = settings.replay_command()?;
+    let mut command = settings.invocation.command.clone()?;
     if let Some(name) = other_target(subject, file).filter(|_| !command.has_option("--target")) {
         command = command.with_arguments(["--target", &name]);
     }
@@ -196,12 +198,12 @@ fn suggested_commands(
     file: Option<&Path>,
 ) -> NextCommands {
     let name = &subject.name;
-    let page = settings.page.as_ref().map(|page| page.display().to_string());
-    if let Some(command) = settings.replay_command() {
+    let page = settings.invocation.page.as_ref().map(|page| page.display().to_string());
+    if let Some(command) = settings.invocation.command.clone() {
         let replay_with = |flags| replay_of_file(subject, settings, file?, flags);
         let replay = replay_with(&[]);
         let derive =
-            |subcommand| Some(replay.as_ref()?.for_subcommand(subcommand, &[])?.to_string());
+            |subcommand| Some(replay.as_ref()?.for_subcommand(subcommand, &[]).to_string());
         // Without a file, the schedule itself is passed on standard input.
         let reproduce = file.is_none().then(|| {
             let schedule = quote::shell(&subject.pin_version(counterexample.schedule.one_line()));
@@ -227,7 +229,7 @@ fn suggested_commands(
     let line = quote::shell(&subject.pin_version(counterexample.schedule.one_line()));
     let test = test_filter(subject);
     // In a state machine test, only proptest can save a failure.
-    let is_own_test = !subject.is_state_machine_test;
+    let is_own_test = !subject.origin.is_state_machine_test;
     NextCommands {
         rerun: is_own_test.then(|| format!("cargo test {test}")),
         reproduce: Some(format!("SCHISM_REPLAY={line} cargo test {test}")),
@@ -268,7 +270,8 @@ pub(crate) fn saved_failure_of_run(
     origin: &str,
 ) -> SavedFailure {
     let claim = trace.remarks.misses_withdrawn_claim().then(|| format!("{OWN_CLAIM}\n"));
-    let spec = subject.is_test.then(|| format!("# {SPEC_TYPE} {}\n", subject.spec_name));
+    let spec =
+        subject.origin.is_test.then(|| format!("# {SPEC_TYPE} {}\n", subject.origin.spec_name));
     SavedFailure {
         target: Some(subject.name.clone() + &node_arguments(settings)),
         failure: Some(violation.failure.clone()),

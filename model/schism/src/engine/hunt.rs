@@ -110,7 +110,11 @@ impl Hunt {
     /// The cost of its cases, on the clock of the default limit of shrinking.
     pub(crate) fn cost(&self) -> Duration {
         let (policy, tally) = (self.search.engine.policy(), &self.results.tally);
-        if policy.counts_work { policy.work(tally.cases, tally.events) } else { self.time_spent }
+        if policy.counts_work {
+            policy.work(tally.cases, tally.traffic.events)
+        } else {
+            self.time_spent
+        }
     }
 
     /// Unless the search `is_over`, the counts depend on the threads, so only the failure at which it has paused is listed.
@@ -210,7 +214,8 @@ pub(crate) fn run_hunt(
 pub(crate) fn begin_hunt(engine: &Engine, earlier: Vec<DistinctFailure>) -> Result<Hunt, Error> {
     let (mut timed, clock, seed) =
         (engine.clone(), Stopwatch::start(), engine.settings.base_seed());
-    let first = engine.settings.shard.case_at(engine.settings.effort.limit(), 0).unwrap_or(0);
+    let first =
+        engine.settings.budget.shard.case_at(engine.settings.effort.limit(), 0).unwrap_or(0);
     let watch = match engine.subject.source {
         Some(_) => None,
         // Only the saved failures run then.
@@ -221,16 +226,17 @@ pub(crate) fn begin_hunt(engine: &Engine, earlier: Vec<DistinctFailure>) -> Resu
         timed.settings.spend(clock.elapsed());
     }
     let effort = timed.settings.own_effort();
-    let time_spent = timed.settings.time_spent;
+    let time_spent = timed.settings.invocation.time_spent;
     let search = Arc::new(Search::new(timed, seed, watch, earlier));
     // Without cases, the run that measures the timeouts only serves the replays.
     if engine.settings.effort.cases > 0 {
         add_failed_trials(engine, &search);
     }
     let own_limit =
-        search.slots.limit.map(|limit| engine.settings.shard.range(limit).count() as u64);
+        search.slots.limit.map(|limit| engine.settings.budget.shard.range(limit).count() as u64);
     engine
         .settings
+        .invocation
         .planned_cases
         .store(own_limit.unwrap_or(0), std::sync::atomic::Ordering::Relaxed);
     let limits = own_limit.map(|cases| format_count(cases, "case")).into_iter();
@@ -327,8 +333,12 @@ pub(crate) fn continue_hunt(
         return Ok(HuntResult { seed: search.seed, tally, finding: Finding::Nothing });
     };
     let mut unmarked = engine.clone();
-    unmarked.subject.known_failures.retain(|known| namesakes.iter().all(|it| it.failure != *known));
-    unmarked.subject.other_bugs.clone_from(&namesakes);
+    unmarked
+        .subject
+        .failures
+        .known_failures
+        .retain(|known| namesakes.iter().all(|it| it.failure != *known));
+    unmarked.subject.failures.other_bugs.clone_from(&namesakes);
     let shorter = (stop == Stop::Failure)
         .then(|| shorter_case(&unmarked, search, position, &schedule, on_failure));
     let (slot, schedule) = shorter.flatten().unwrap_or((slot, schedule));
@@ -366,7 +376,7 @@ pub(crate) fn continue_hunt(
             Slot::Branch { .. } => search.earlier_cases > 0,
             _ => matches!(slot, Slot::Variation { .. }),
         };
-        if found.cost.from_corpus && !engine.settings.is_corpus_shared {
+        if found.cost.from_corpus && !engine.settings.budget.is_corpus_shared {
             // No seed repeats it, because it depends on earlier runs.
             result.seed = Seed(0);
         }
@@ -442,10 +452,11 @@ impl CaseRunner {
         let scope =
             is_slow.then(|| CancelScope::new(running().entry(position).or_default(), left()));
         let undecided = worker.tally.unknown;
-        let run = if engine.settings.keeps_going {
+        let run = if engine.settings.invocation.keeps_going {
             let (listed, mut engine) =
                 (search.state().failures.listed_before(position), engine.clone());
-            engine.subject.reported_failures = listed.iter().map(|it| it.failure.clone()).collect();
+            engine.subject.failures.reported_failures =
+                listed.iter().map(|it| it.failure.clone()).collect();
             run_and_count(&engine, &case.schedule, (position, &listed), None, worker)
         } else {
             let lookahead = Some((&self.lookahead, &**search));
@@ -466,9 +477,9 @@ impl CaseRunner {
         if has_failed {
             worker
                 .failure_times
-                .insert(position, engine.settings.time_spent + self.clock.elapsed());
+                .insert(position, engine.settings.invocation.time_spent + self.clock.elapsed());
         }
-        let ends_search = has_failed && !engine.settings.keeps_going;
+        let ends_search = has_failed && !engine.settings.invocation.keeps_going;
         self.cases().remove(&position);
         search.finish_case((position, slot), Arc::unwrap_or_clone(case), run);
         if scope.is_some() {
@@ -556,12 +567,13 @@ pub(crate) fn hunt_result(
     on_failure: OnFailure<'_>,
 ) -> Result<HuntResult<AnyOp>, Error> {
     let WorkerResults { mut tally, first_stop, .. } = all;
-    tally.elapsed = engine.settings.time_spent + clock.elapsed();
+    tally.elapsed = engine.settings.invocation.time_spent + clock.elapsed();
     tally.stopped = engine.settings.stop.is_requested();
     let Some(number) = first else {
         return Ok(HuntResult { seed, tally, finding: Finding::Nothing });
     };
-    tally.cases = engine.settings.shard.position_of(engine.settings.effort.limit(), number) + 1;
+    tally.cases =
+        engine.settings.budget.shard.position_of(engine.settings.effort.limit(), number) + 1;
     let stop =
         first_stop.filter(|(first, _)| *first == number).map_or(Stop::Failure, |(_, stop)| stop);
     conclude(engine, seed, tally, (Some(number), stop), case_schedule, on_failure)
@@ -684,7 +696,7 @@ fn failures_of(
     nodes: u32,
     verdict: &RunVerdict,
 ) -> Vec<Identity> {
-    let (RunVerdict::Broken(main), known) = (verdict, &subject.known_failures) else {
+    let (RunVerdict::Broken(main), known) = (verdict, &subject.failures.known_failures) else {
         return Vec::new();
     };
     let mut failures = vec![Identity::of_run(main, trace)];
@@ -708,8 +720,8 @@ fn count_case(
     tally.behaviours.add_case(number, &trace.behaviours);
     add_to_tally(&engine.subject, trace, schedule.nodes, tally);
     add_to_account(&engine.subject, (schedule, trace, &verdict), number, tally);
-    if tally.idle_fault.is_none() {
-        tally.idle_fault = idle_fault(schedule, trace).map(|reason| (number, reason));
+    if tally.injected.idle_fault.is_none() {
+        tally.injected.idle_fault = idle_fault(schedule, trace).map(|reason| (number, reason));
     }
     let is_costly = engine.policy().has_costly_programs;
     if let RunVerdict::Broken(violation) = &verdict
@@ -756,23 +768,23 @@ pub(crate) fn add_to_tally(
     nodes: u32,
     tally: &mut Tally,
 ) {
-    for (sum, n) in tally.faults.iter_mut().zip(trace.counts.faults) {
+    for (sum, n) in tally.injected.faults.iter_mut().zip(trace.counts.faults) {
         *sum += n;
     }
-    tally.events += trace.counts.events;
-    tally.sent += trace.counts.sent;
-    for (sum, n) in tally.lost.iter_mut().zip(trace.counts.lost) {
+    tally.traffic.events += trace.counts.events;
+    tally.traffic.sent += trace.counts.sent;
+    for (sum, n) in tally.traffic.lost.iter_mut().zip(trace.counts.lost) {
         *sum += n;
     }
     for operation in trace.history.operations.iter().filter(|o| !o.is_probe()) {
         tally.evidence.add_operation(operation);
     }
     tally.add_outcomes(trace);
-    tally.fault_reach.add_run(trace, nodes);
-    if subject.records_measures {
+    tally.injected.fault_reach.add_run(trace, nodes);
+    if subject.recorded.records_measures {
         measurements::add_run(tally.measures.get_or_insert_default(), trace);
     }
-    if let Some(model) = &subject.coverage {
+    if let Some(model) = &subject.recorded.coverage {
         tally.coverage.get_or_insert_default().extend(model.transitions(nodes, &trace.facts));
     }
     trace.remarks.own_checks.add_to(&mut tally.evidence);

@@ -63,7 +63,7 @@ pub(crate) fn try_run(
     on_report: &mut dyn FnMut(&CheckReport),
 ) -> Result<CheckReport, Error> {
     if engine.settings.seed.is_none()
-        && engine.settings.has_cache
+        && engine.settings.invocation.has_cache
         && search_watcher(&engine.subject).is_some()
     {
         engine.settings.corpus.get_or_insert_with(|| work_folder(&engine.subject).join("corpus"));
@@ -88,21 +88,29 @@ pub(crate) fn try_run(
         return replay_text(&engine, &SavedFailure::parse(text), None, "SCHISM_REPLAY");
     }
     validate_shard(&engine.subject, &engine.settings)?;
-    engine.is_quick = engine.settings.command.is_some() && engine.policy().has_costly_programs;
+    engine.is_quick =
+        engine.settings.invocation.command.is_some() && engine.policy().has_costly_programs;
     let saved_results = replay_saved(&engine);
-    engine.subject.known_failures.extend(saved_results.known.iter().map(|it| it.failure.clone()));
+    engine
+        .subject
+        .failures
+        .known_failures
+        .extend(saved_results.known.iter().map(|it| it.failure.clone()));
     if engine.settings.effort.cases == 0 && saved_results.replayed.is_empty() {
         return without_work(&engine);
     }
-    let search =
-        engine.settings.has_run_folder.then(|| search_record(&engine.subject, &engine.settings));
-    let earlier = std::mem::take(&mut engine.settings.time_spent);
+    let search = engine
+        .settings
+        .invocation
+        .has_run_folder
+        .then(|| search_record(&engine.subject, &engine.settings));
+    let earlier = std::mem::take(&mut engine.settings.invocation.time_spent);
     if engine.capabilities().starts_programs {
         engine.settings.spend(earlier + clock.elapsed());
     }
     engine.pass_deadline = deadline_of(&engine.settings);
     engine.deadline = engine.pass_deadline.filter(|_| engine.settings.shrink_time_max.is_none());
-    let mut checked = match engine.settings.keeps_going {
+    let mut checked = match engine.settings.invocation.keeps_going {
         true => hunt_past_failures(&engine, saved_results, progress, announce, on_report)?,
         false => hunt_and_report(&engine, &saved_results, progress, announce)?,
     };
@@ -126,7 +134,7 @@ fn without_cases(engine: &Engine, report: String) -> CheckReport {
 /// The result of a check that has neither cases nor saved failures. As with proptest, `PROPTEST_CASES=0` asks all tests
 /// of a workspace to replay only their regressions, so a test without any passes.
 fn without_work(engine: &Engine) -> Result<CheckReport, Error> {
-    if !engine.settings.has_env_cases || engine.settings.command.is_some() {
+    if !engine.settings.budget.has_env_cases || engine.settings.invocation.command.is_some() {
         return Err(Error::new("0 cases and no saved failures: there is nothing to check"));
     }
     let name = &engine.subject.name;
@@ -139,8 +147,8 @@ fn without_work(engine: &Engine) -> Result<CheckReport, Error> {
 
 /// The end of a command whose search has a time limit.
 fn deadline_of(settings: &Settings) -> Option<Deadline> {
-    let left = settings.effort.time.filter(|_| settings.command.is_some())?;
-    let overtime = left.saturating_add(settings.time_spent) / OVERTIME_PARTS;
+    let left = settings.effort.time.filter(|_| settings.invocation.command.is_some())?;
+    let overtime = left.saturating_add(settings.invocation.time_spent) / OVERTIME_PARTS;
     Some(Deadline::after(left).delayed(overtime.max(OVERTIME_MIN)))
 }
 
@@ -171,7 +179,7 @@ pub(crate) fn hunt_and_save(
             let limit = limit.map(explain::format_duration);
             let limit = limit.map_or(String::new(), |time| format!(" for at most {time}"));
             announce(&match last_line.replace((Stopwatch::start(), count)) {
-                None if settings.keeps_going => {
+                None if settings.invocation.keeps_going => {
                     format!("{}: shrinking {steps} of {}{limit}", subject.name, violation.failure)
                 }
                 None => format!(
@@ -368,7 +376,7 @@ fn finish_without_failure(
     checked.set_report(explain::pass_entries(&engine.subject.name, tally, claim, &checked.vacuous));
     show_undecided_case(&engine.subject, &engine.settings, checked, tally);
     if checked.verdict == CheckVerdict::Pass {
-        let longer = match engine.settings.command {
+        let longer = match engine.settings.invocation.command {
             Some(_) => "a longer search may find more".to_owned(),
             None => {
                 let cases = engine.settings.effort.limit().unwrap_or(0).max(tally.cases);
@@ -381,8 +389,11 @@ fn finish_without_failure(
         checked.add_line(tally.lost_commits_hint());
     }
     // An example that takes long is worth it only for a page that somebody asked for.
-    let is_cheap = engine.settings.has_run_folder && engine.policy().affordable(EXAMPLES) > 0;
-    if checked.verdict == CheckVerdict::Pass && (engine.settings.page.is_some() || is_cheap) {
+    let is_cheap =
+        engine.settings.invocation.has_run_folder && engine.policy().affordable(EXAMPLES) > 0;
+    if checked.verdict == CheckVerdict::Pass
+        && (engine.settings.invocation.page.is_some() || is_cheap)
+    {
         checked.article = Some(Box::new(example_article(engine, seed, tally)));
     }
     if let Some(measures) = &tally.measures {
@@ -441,7 +452,7 @@ fn show_undecided_case(
     let written = std::fs::create_dir_all(&folder)
         .and_then(|()| schism_base::result_file::write(&path, &text));
     let file = schism_core::quote::shell(&path.display().to_string());
-    match (written, settings.replay_command()) {
+    match (written, settings.invocation.command.clone()) {
         (Err(error), _) => checked.add_entry(ReportTopic::NotSaved, format!("{file}: {error}")),
         (Ok(()), Some(replay)) => {
             let replay = replay.with_shell_words(&file).with_arguments(["--log"]);
@@ -467,7 +478,7 @@ fn example_article(engine: &Engine, seed: Seed, tally: &Tally) -> Article {
     let faults = |trace: &Trace<AnyNode>| trace.counts.faults.iter().sum::<u64>();
     let example = examples.max_by_key(|(_, trace)| faults(trace));
     let (schedule, trace) = example.expect("there is at least one");
-    let claimed = FaultKind::ALL.into_iter().zip(tally.faults);
+    let claimed = FaultKind::ALL.into_iter().zip(tally.injected.faults);
     let claimed: Vec<(FaultKind, u64)> =
         claimed.filter(|(kind, _)| subject.shape.claim.includes(*kind)).collect();
     let cases = explain::format_count(tally.cases, "case");

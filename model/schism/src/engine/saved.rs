@@ -110,9 +110,9 @@ impl SavedResults {
             match result {
                 _ if self.unchecked.contains(path) => {}
                 ReplayResult::SameFailure(_) | ReplayResult::OtherFailure(_) => {}
-                ReplayResult::Passes { .. } => tally.passing_saved_failures += 1,
+                ReplayResult::Passes { .. } => tally.saved.passing_saved_failures += 1,
                 ReplayResult::Unknown(_) | ReplayResult::Unreadable(_) => {
-                    tally.undecided_saved_failures += 1;
+                    tally.saved.undecided_saved_failures += 1;
                 }
             }
         }
@@ -168,7 +168,7 @@ fn owners<'a>(
 ) -> impl Iterator<Item = (Owner, &'a Path)> {
     let root = settings.save.as_deref().filter(|_| settings.replay_saved_first);
     let names = std::iter::once(&subject.name).chain(&settings.aliases);
-    names.filter_map(move |name| root.map(|root| (Owner::new(name, subject.is_test), root)))
+    names.filter_map(move |name| root.map(|root| (Owner::new(name, subject.origin.is_test), root)))
 }
 
 /// Replays the failures that were saved under the name of the test or one of its aliases. No
@@ -200,7 +200,7 @@ pub(crate) fn replay_saved(engine: &Engine) -> SavedResults {
             Err(error) => results.replayed.push((path, ReplayResult::Unreadable(error))),
             Ok(saved) if saved.known_reason().is_some() => {
                 marked.extend(replay_marked_file(&engine, path, saved, &mut results));
-                engine.subject.known_failures =
+                engine.subject.failures.known_failures =
                     results.known.iter().map(|it| it.failure.clone()).collect();
             }
             Ok(saved) => replay_file(&engine, path, saved, &mut results),
@@ -220,7 +220,9 @@ pub(crate) fn replay_saved(engine: &Engine) -> SavedResults {
     results.changes.extend(failing.iter().filter_map(|it| unclaimed_faults(&engine.subject, it)));
     // A search of programs takes long, and only then reports this.
     let is_slow = engine.policy().has_costly_programs && settings.effort.cases > 0;
-    if let Some((file, print)) = failing.first().zip(settings.rerun_output).filter(|_| is_slow) {
+    if let Some((file, print)) =
+        failing.first().zip(settings.invocation.rerun_output).filter(|_| is_slow)
+    {
         print(&format!(
             "  saved     {} still fails; searching for other failures",
             file.path.display()
@@ -252,7 +254,8 @@ fn describe_foreign(
     saved: &SavedFailure,
 ) -> Option<String> {
     subject.parse(&saved.text).err()?;
-    let Some(spec) = fields(&saved.text, SPEC_TYPE).find(|it| *it != subject.spec_name) else {
+    let Some(spec) = fields(&saved.text, SPEC_TYPE).find(|it| *it != subject.origin.spec_name)
+    else {
         return describe_namesake(&subject.owner(), path);
     };
     Some(format!(

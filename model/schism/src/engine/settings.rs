@@ -46,41 +46,42 @@ pub struct Settings {
     pub(crate) warm_up: Duration,
     /// See [`Check::case_timeout`](crate::check::Check::case_timeout).
     pub(crate) case_timeout: Option<Duration>,
-    /// Prints the phases of a check of programs, and the progress of slow reruns.
-    pub(crate) rerun_output: Option<fn(&str)>,
-    /// After this time, confirming a fix runs only as many neighbours as a replay would.
-    #[doc(hidden)]
-    pub confirm_time: Option<Duration>,
-    /// Whether the results of costly runs are kept for later commands.
-    #[doc(hidden)]
-    pub has_cache: bool,
-    /// Whether the report on a failure of a target file lacks what needs further runs.
-    #[doc(hidden)]
-    pub skips_reruns: bool,
-    /// The real time that a check of programs has taken already.
-    #[doc(hidden)]
-    pub time_spent: Duration,
-    /// Whether the search goes on after a failure, and reports each distinct one.
-    #[doc(hidden)]
-    pub keeps_going: bool,
     /// A schedule to run instead of hunting.
     pub replay: Option<String>,
-    /// How often a schedule is replayed if runs do not repeat.
-    #[doc(hidden)]
-    pub replay_runs: ReplayRuns,
-    /// The number of cases that the search has planned, with those that it adds to the default. 0 until it begins.
-    #[doc(hidden)]
-    pub planned_cases: Arc<AtomicU64>,
     /// Stops the check early. The result then covers what was tried by then.
     pub stop: StopFlag,
     /// How thoroughly to test whether the check would notice a simulator that breaks its
     /// guarantees.
     pub sabotage: Thoroughness,
+    /// The configuration of proptest, for its random generator.
+    pub proptest: Config,
+    #[doc(hidden)]
+    pub invocation: Invocation,
+    pub(crate) budget: Budget,
+}
+
+/// The settings that only a command or the test harness makes.
+#[derive(Clone, Default, Debug)]
+pub struct Invocation {
+    /// Prints the phases of a check of programs, and the progress of slow reruns.
+    pub(crate) rerun_output: Option<fn(&str)>,
+    /// After this time, confirming a fix runs only as many neighbours as a replay would.
+    pub confirm_time: Option<Duration>,
+    /// Whether the results of costly runs are kept for later commands.
+    pub has_cache: bool,
+    /// Whether the report on a failure of a target file lacks what needs further runs.
+    pub skips_reruns: bool,
+    /// The real time that a check of programs has taken already.
+    pub time_spent: Duration,
+    /// Whether the search goes on after a failure, and reports each distinct one.
+    pub keeps_going: bool,
+    /// How often a schedule is replayed if runs do not repeat.
+    pub replay_runs: ReplayRuns,
+    /// The number of cases that the search has planned, with those that it adds to the default. 0 until it begins.
+    pub planned_cases: Arc<AtomicU64>,
     /// The command that replays a saved file, such as `schism replay`, for the report. If `None`,
     /// the report suggests `cargo test`.
-    pub command: Option<String>,
-    /// The parts of `command`, if [`Settings::set_replay_command`] has set it.
-    command_parts: Option<SuggestedCommand>,
+    pub command: Option<SuggestedCommand>,
     /// The command that starts the nodes, if the user chose it. Saved failures and suggested commands
     /// repeat it after `--`.
     pub node_command: Option<String>,
@@ -90,28 +91,27 @@ pub struct Settings {
     /// [`CheckReport::article`](crate::check::CheckReport::article).
     pub page: Option<PathBuf>,
     /// Whether the result gets its page and the files for a [folder](crate::run_folder).
-    #[doc(hidden)]
     pub has_run_folder: bool,
     /// Formats a history as JSON lines, for that folder.
-    #[doc(hidden)]
     pub format_history: Option<FormatHistory>,
     /// Width of the terminal, for diagrams.
-    #[doc(hidden)]
     pub columns: usize,
+    /// Whether the code or the command line has set the number of cases.
+    pub has_chosen_cases: bool,
+}
+
+/// Who has chosen the effort and the seed, and which part of the search runs here.
+#[derive(Clone, Debug)]
+pub(crate) struct Budget {
     /// The part of the search that runs here.
     pub(crate) shard: Shard,
     /// Whether the corpus is only read, so that all shards and repetitions see the same one.
     pub(crate) is_corpus_shared: bool,
-    /// The configuration of proptest, for its random generator.
-    pub proptest: Config,
     /// Number of cases that the check itself asks for, whatever the environment says.
     pub(crate) full_cases: u64,
     /// Whether a search that ends with its time did all that the check asks for.
     has_time_budget: bool,
     pub(crate) has_env_cases: bool,
-    /// Whether the code or the command line has set the number of cases.
-    #[doc(hidden)]
-    pub has_chosen_cases: bool,
     has_env_seed: bool,
     /// Whether neither the code nor the environment chose the cases.
     pub(crate) has_default_cases: bool,
@@ -165,77 +165,52 @@ impl Settings {
             aliases: Vec::new(),
             warm_up: Duration::ZERO,
             case_timeout: None,
-            rerun_output: None,
-            confirm_time: None,
-            has_cache: false,
-            skips_reruns: false,
-            keeps_going: false,
-            time_spent: Duration::ZERO,
             replay: env_var("SCHISM_REPLAY"),
             sabotage: match env_var("SCHISM_SABOTAGE").as_deref() {
                 None => Thoroughness::Short,
                 Some(value) if means_yes(value) => Thoroughness::Full,
                 Some(_) => Thoroughness::Off,
             },
-            replay_runs: ReplayRuns::default(),
-            planned_cases: Arc::default(),
             stop: StopFlag::default(),
-            command: None,
-            command_parts: None,
-            node_command: None,
-            node_options: String::new(),
-            page: None,
-            has_run_folder: false,
-            format_history: None,
-            columns: 0,
-            shard: Shard::WHOLE,
-            is_corpus_shared: false,
-            full_cases: DEFAULT_CASES,
-            has_time_budget: false,
-            has_chosen_cases: false,
-            has_env_seed: env_seed.is_some(),
-            has_default_cases: !is_ci && !has_env_cases && env_seed.is_none(),
-            has_env_cases,
+            invocation: Invocation::default(),
+            budget: Budget {
+                shard: Shard::WHOLE,
+                is_corpus_shared: false,
+                full_cases: DEFAULT_CASES,
+                has_time_budget: false,
+                has_env_seed: env_seed.is_some(),
+                has_default_cases: !is_ci && !has_env_cases && env_seed.is_none(),
+                has_env_cases,
+            },
             proptest: config,
         }
     }
 
-    /// Sets [`Settings::command`], and keeps its parts.
-    #[doc(hidden)]
-    pub fn set_replay_command(&mut self, command: &SuggestedCommand) {
-        (self.command, self.command_parts) = (Some(command.to_string()), Some(command.clone()));
-    }
-
-    /// The parts of [`Settings::command`]. They are read from its text only if the user has assigned to the field.
-    pub(crate) fn replay_command(&self) -> Option<SuggestedCommand> {
-        let text = self.command.as_ref()?;
-        let parts = self.command_parts.clone().filter(|parts| parts.to_string() == *text);
-        Some(parts.unwrap_or_else(|| SuggestedCommand::parse_replay(text)))
-    }
-
     pub(crate) fn default_cases(&mut self, cases: u64) {
-        (self.has_default_cases, self.has_chosen_cases) = (false, true);
+        (self.budget.has_default_cases, self.invocation.has_chosen_cases) = (false, true);
         self.suggest_cases(cases);
     }
 
     /// Whether nobody has chosen the number of cases.
     pub(crate) const fn has_default_limit(&self) -> bool {
-        !self.has_chosen_cases && !self.has_env_cases && self.effort.cases == self.full_cases
+        !self.invocation.has_chosen_cases
+            && !self.budget.has_env_cases
+            && self.effort.cases == self.budget.full_cases
     }
 
     /// Replaces the default of 5,000 cases, for an adapter whose cases are slow. Unlike
     /// [`Check::cases`](crate::check::Check::cases), this keeps the default time budget and the corpus.
     pub fn suggest_cases(&mut self, cases: u64) {
-        self.full_cases = cases;
-        if !self.has_env_cases {
+        self.budget.full_cases = cases;
+        if !self.budget.has_env_cases {
             self.effort.cases = cases;
         }
     }
 
     pub(crate) fn set_time_budget(&mut self, time: Duration) {
-        if !self.has_env_cases {
+        if !self.budget.has_env_cases {
             self.effort.time = Some(time);
-            self.has_time_budget = true;
+            self.budget.has_time_budget = true;
             self.time_min = self.time_min.min(time);
             self.shrink_time_max.get_or_insert(time.max(TIME_BUDGET));
         }
@@ -244,8 +219,9 @@ impl Settings {
     /// Limits the time of the search of a test, unless the code or the environment chose its cases or its time. So in
     /// CI the verdict does not depend on the speed of the machine.
     pub fn use_default_time_budget(&mut self) {
-        let is_unchanged = self.effort.cases == self.full_cases && self.effort.time.is_none();
-        if self.has_default_cases && is_unchanged {
+        let is_unchanged =
+            self.effort.cases == self.budget.full_cases && self.effort.time.is_none();
+        if self.budget.has_default_cases && is_unchanged {
             let shrink_time_max = self.shrink_time_max;
             self.set_time_budget(TIME_BUDGET.max(self.time_min));
             self.shrink_time_max = shrink_time_max;
@@ -253,8 +229,8 @@ impl Settings {
     }
 
     pub(crate) fn default_seed(&mut self, seed: u64) {
-        self.has_default_cases = false;
-        if !self.has_env_seed {
+        self.budget.has_default_cases = false;
+        if !self.budget.has_env_seed {
             self.seed = Some(Seed(seed));
         }
     }
@@ -262,12 +238,12 @@ impl Settings {
     /// Prints the phases of a check of programs, and the progress of slow reruns, on standard error.
     #[doc(hidden)]
     pub fn show_reruns(&mut self) {
-        self.rerun_output.get_or_insert(|text| print_to_stderr(text));
+        self.invocation.rerun_output.get_or_insert(|text| print_to_stderr(text));
     }
 
     /// Counts the time of a phase before the search as a part of the search.
     pub(crate) fn spend(&mut self, time: Duration) {
-        self.time_spent += time;
+        self.invocation.time_spent += time;
         self.effort.time = self.effort.time.map(|limit| limit.saturating_sub(time));
     }
 
@@ -275,9 +251,9 @@ impl Settings {
     /// without a seed, all shards take that of CI.
     #[doc(hidden)]
     pub fn set_shard(&mut self, shard: Shard) {
-        self.shard = shard;
+        self.budget.shard = shard;
         self.seed.get_or_insert(CI_SEED);
-        self.has_default_cases = false;
+        self.budget.has_default_cases = false;
     }
 
     /// Begins the search near the schedules that `schism report --corpus` has merged in `folder` for
@@ -285,7 +261,7 @@ impl Settings {
     #[doc(hidden)]
     pub fn set_shared_corpus(&mut self, folder: &Path, name: &str) {
         self.corpus = Some(folder.join(target_folder(name)));
-        self.is_corpus_shared = true;
+        self.budget.is_corpus_shared = true;
         self.time_min = Duration::ZERO;
     }
 
@@ -293,19 +269,19 @@ impl Settings {
     #[doc(hidden)]
     #[must_use]
     pub fn own_effort(&self) -> Effort {
-        let range = self.effort.limit().map(|limit| self.shard.range(limit));
+        let range = self.effort.limit().map(|limit| self.budget.shard.range(limit));
         let cases = range.map_or(self.effort.cases, |range| range.end - range.start);
         Effort { cases, ..self.effort }
     }
 
     /// Whether the result needs the data of a page.
     pub(crate) const fn has_page(&self) -> bool {
-        self.page.is_some() || self.has_run_folder
+        self.invocation.page.is_some() || self.invocation.has_run_folder
     }
 
     /// Whether a hunt of `cases` cases did all that the check itself asks for.
     pub fn is_full(&self, cases: u64) -> bool {
-        self.has_time_budget || cases >= self.full_cases
+        self.budget.has_time_budget || cases >= self.budget.full_cases
     }
 
     /// Whether sabotage is tested after a hunt of `cases` cases.
@@ -392,7 +368,7 @@ mod tests {
     fn only_a_test_that_chose_nothing_gets_the_default_time_budget() {
         let budget = |choose: fn(&mut Settings)| {
             let mut settings = Settings::from_environment();
-            (settings.has_default_cases, settings.has_env_cases) = (true, false);
+            (settings.budget.has_default_cases, settings.budget.has_env_cases) = (true, false);
             settings.suggest_cases(300);
             choose(&mut settings);
             settings.use_default_time_budget();

@@ -395,8 +395,7 @@ impl<'a> ShrinkSearch<'a> {
             .clamp(WALK_RUNS_MIN, WALK_RUNS_MAX);
         let walk = self.engine.policy().affordable(walk);
         if best.schedule.steps.len() >= WALK_STEPS_MIN && !self.is_done(u64::MAX) {
-            let mut schedule = Schedule { claim: failing.claim.clone(), ..best.schedule.clone() };
-            schedule.set_idle(best.schedule.idle());
+            let schedule = Schedule { claim: failing.claim.clone(), ..best.schedule.clone() };
             self.shrink(ShrinkStart { schedule, leaps: false, walk, ..start.clone() }, on_failure);
         }
     }
@@ -405,7 +404,7 @@ impl<'a> ShrinkSearch<'a> {
     /// goes on to the loss. A saved failure keeps its name, and so do those of a search that lists each failure.
     fn follow_lost_write(&mut self, on_failure: OnFailure<'_>) {
         let (engine, Some((best, start))) = (self.engine, &self.best) else { return };
-        let is_new = start.case > 0 && !engine.settings.keeps_going;
+        let is_new = start.case > 0 && !engine.settings.invocation.keeps_going;
         if !is_new || best.failure.clause != STALE_READ || self.is_done(u64::MAX) {
             return;
         }
@@ -630,7 +629,8 @@ fn short_settle(engine: &Engine, start: &ShrinkStart, trace: &Trace<AnyNode>) ->
     let settle = if is_default { engine.subject.shape.timing.settle } else { settle };
     let quiesce = trace.events.iter().rfind(|event| matches!(event.kind, EventKind::Quiesce))?;
     let failover = engine.timeouts.get().and_then(|it| it.failover).unwrap_or_default();
-    let claimed = engine.subject.availability.as_ref().map_or(Duration::ZERO, |it| it.within);
+    let claimed =
+        engine.subject.promises.availability.as_ref().map_or(Duration::ZERO, |it| it.within);
     let needed = SHORT_SETTLE_MIN.max(failover * SHORT_SETTLE_FAILOVERS).max(claimed);
     // A write that is lost needs no time to recover.
     let short = match start.failure.names_loss() {

@@ -10,6 +10,7 @@ mod debug;
 pub(crate) mod hunt_result;
 pub(crate) mod idle_time;
 pub(crate) mod inspect;
+mod parts;
 pub(crate) mod policy;
 mod replication_delay;
 pub(crate) mod runner;
@@ -25,18 +26,17 @@ pub(crate) mod watched_system;
 use super::settings::{Settings, report_folder};
 use both_times::Programs;
 use capabilities::Capabilities;
-use coverage_model::CoverageModel;
 use hunt_result::HuntResult;
+use parts::{AdapterDefaults, Baseline, FailureFilter, Origin, Promises, Recorded};
 use policy::Policy;
 use runner::Runner;
 use running::RunningSchedules;
-use schism_core::availability::{AVAILABLE, Availability};
+use schism_core::availability::AVAILABLE;
 use schism_core::campaign;
 use schism_core::fault::{ActionSet, NamedNode};
 use schism_core::node::Node;
 use schism_core::run_options::RunOptions;
 use schism_core::schedule::{Schedule, Timing};
-use schism_core::warning::WarningLevels;
 use schism_history::error::Error;
 use schism_history::history::Outcome;
 use schism_history::verdict::{Failure, Verdict, Violation};
@@ -47,14 +47,13 @@ use schism_properties::judge::replication::ReferenceWithout;
 use schism_properties::judge::sticky_sessions::with_sticky_sessions;
 use schism_properties::judge::termination::{NoPanic, Terminates};
 use schism_properties::judge::view_properties::Reach;
-use schism_recording::behaviour::{Account, Topic};
+use schism_recording::behaviour::Topic;
 use schism_recording::observation::{Observation, observe};
-use schism_recording::trace::{Digest, End, Trace};
+use schism_recording::trace::{End, Trace};
 use schism_reference::{Clause, SkippedClauses};
 use schism_search::any_node::AnyNode;
 use schism_search::generate::episodes::Limits;
 use schism_search::generate::{OperationSet, Shape};
-use schism_search::identity::Identity;
 use schism_search::neighbours::{NEIGHBOUR_SEED, NeighbourResult, Variation, neighbour};
 use schism_search::saved_failure;
 use schism_search::saved_failure::SavedFailure;
@@ -123,14 +122,9 @@ impl<N: Node> std::ops::Deref for Judge<N> {
 }
 
 /// The system under test, with all that its cases depend on.
+#[allow(missing_docs, reason = "the types of its parts say what they hold")]
 pub struct Subject<N: Node> {
     pub(crate) name: String,
-    /// Whether it runs as a test, whose package and binary belong to its identity.
-    pub(crate) is_test: bool,
-    /// Whether `prop_state_machine!` generates its cases.
-    pub(crate) is_state_machine_test: bool,
-    /// The type name of the nodes' specification. It tells apart the files of the checks in one test.
-    pub(crate) spec_name: &'static str,
     /// Creates operations for the clients.
     pub operations: OperationSet<Op<N>>,
     /// `None` if the nodes run outside of the simulator, or if their type is erased.
@@ -141,33 +135,7 @@ pub struct Subject<N: Node> {
     pub shape: Shape,
     /// The properties, in the order in which they are judged: the first broken one is reported.
     pub(crate) properties: Vec<Judge<N>>,
-    /// Whether one of the properties may be about the answers that clients get.
-    pub(crate) checks_answers: bool,
-    /// The parts of the properties that are not checked, and the escapes that are allowed. Each pass names them.
-    pub(crate) unchecked: Account,
-    /// See [`Check::sticky_clients`](crate::check::Check::sticky_clients).
-    pub(crate) has_sticky_clients: bool,
     pub(crate) reaches: Vec<Arc<Reach<N::View>>>,
-    /// Optional data that a property has asked for so far. Shared by all threads of a check.
-    requested: Arc<RwLock<Recording>>,
-    /// Whether the nodes must be a function of their events; see `Check::nondeterministic`.
-    pub deterministic: bool,
-    /// Whether latencies and other figures are measured.
-    pub records_measures: bool,
-    /// The model whose transitions are counted.
-    pub coverage: Option<Arc<dyn CoverageModel>>,
-    /// Has no effect.
-    pub guide: Option<Arc<dyn CoverageModel>>,
-    /// Has no effect.
-    pub guided: bool,
-    /// Failures that do not end a search. They hide no other property of their run.
-    pub known_failures: Vec<Failure>,
-    /// The failures that a search has reported. Further runs with them are only counted.
-    pub(crate) reported_failures: Vec<Failure>,
-    /// The marked or reported failures with the name of the one that is shrunk. Shrinking must not arrive at them.
-    pub(crate) other_bugs: Vec<Identity>,
-    /// The failure of the file that is replayed or shrunk. It is the reported one if a run of programs has several.
-    pub(crate) saved_failure: Option<Failure>,
     /// The scenario whose variations are the cases, if there is one.
     pub scenario: Option<Arc<Schedule<Op<N>>>>,
     /// Where schedules come from instead of the generator.
@@ -176,27 +144,9 @@ pub struct Subject<N: Node> {
     pub runner: Option<Arc<dyn Runner<N>>>,
     /// Set if the nodes are programs.
     pub(crate) programs: Option<Arc<Programs>>,
-    /// See [`Check::longest_timeout`](crate::check::Check::longest_timeout).
-    pub(crate) longest_timeout: Option<Duration>,
-    /// See [`Check::availability`](crate::check::Check::availability).
-    pub(crate) availability: Option<Availability>,
-    /// The numbers of operations and faults that an adapter has set, as long as the user has chosen no others.
-    pub(crate) usual_sizes: Limits,
-    /// The time to settle that an adapter has set; `None` if it has passed on the user's.
-    pub(crate) default_settle: Option<Duration>,
-    /// The time until a new cluster accepts a write, if that is long after the first try.
-    pub(crate) startup: Duration,
-    /// The time until all replicas show a write, without faults.
-    pub(crate) replication_delay: Duration,
-    /// The digest of a run without steps, once [`Subject::prepare`] has made it.
-    pub(crate) quiet_digest: Digest,
-    /// Whether programs have broken a property in that run.
-    pub(crate) fails_quietly: bool,
     /// Ends each run after this number of events, and judges it as if it were complete. Only the
     /// shrinker sets this, and it checks its result in a whole run.
     pub events_max: Option<u64>,
-    /// Each denied kind also has a property.
-    pub(crate) warning_levels: WarningLevels,
     usual_activity: suspicions::UsualActivity,
     /// The options of each run in the simulator.
     pub(crate) options: RunOptions,
@@ -204,52 +154,39 @@ pub struct Subject<N: Node> {
     pub(crate) running: Option<RunningSchedules>,
     /// An invalid setting, which is reported when the check is run.
     pub invalid_setting: Option<Error>,
+    pub origin: Origin,
+    pub promises: Promises,
+    pub recorded: Recorded,
+    pub failures: FailureFilter,
+    pub defaults: AdapterDefaults,
+    pub baseline: Baseline,
 }
 
 impl<N: Node> Clone for Subject<N> {
     fn clone(&self) -> Self {
         Subject {
             name: self.name.clone(),
-            is_test: self.is_test,
-            is_state_machine_test: self.is_state_machine_test,
-            spec_name: self.spec_name,
             operations: self.operations.clone(),
             boot: self.boot.clone(),
             own_runner: self.own_runner.clone(),
             shape: self.shape.clone(),
             properties: self.properties.clone(),
-            checks_answers: self.checks_answers,
-            unchecked: self.unchecked.clone(),
-            has_sticky_clients: self.has_sticky_clients,
             reaches: self.reaches.clone(),
-            requested: self.requested.clone(),
-            deterministic: self.deterministic,
-            records_measures: self.records_measures,
-            coverage: self.coverage.clone(),
-            guide: self.guide.clone(),
-            guided: self.guided,
-            known_failures: self.known_failures.clone(),
-            reported_failures: self.reported_failures.clone(),
-            other_bugs: self.other_bugs.clone(),
-            saved_failure: self.saved_failure.clone(),
             scenario: self.scenario.clone(),
             source: self.source.clone(),
             runner: self.runner.clone(),
             programs: self.programs.clone(),
-            longest_timeout: self.longest_timeout,
-            availability: self.availability.clone(),
-            usual_sizes: self.usual_sizes.clone(),
-            default_settle: self.default_settle,
-            startup: self.startup,
-            replication_delay: self.replication_delay,
-            quiet_digest: self.quiet_digest,
-            fails_quietly: self.fails_quietly,
             events_max: self.events_max,
-            warning_levels: self.warning_levels,
             usual_activity: self.usual_activity.clone(),
             options: self.options,
             running: self.running.clone(),
             invalid_setting: self.invalid_setting.clone(),
+            origin: self.origin.clone(),
+            promises: self.promises.clone(),
+            recorded: self.recorded.clone(),
+            failures: self.failures.clone(),
+            defaults: self.defaults.clone(),
+            baseline: self.baseline.clone(),
         }
     }
 }
@@ -295,9 +232,6 @@ impl<N: Node> Subject<N> {
     pub(crate) fn new(operations: OperationSet<Op<N>>, runner: Arc<dyn Runner<N>>) -> Subject<N> {
         Subject {
             name: String::new(),
-            is_test: false,
-            is_state_machine_test: false,
-            spec_name: std::any::type_name::<N::Spec>(),
             operations,
             boot: None,
             own_runner: runner,
@@ -309,38 +243,25 @@ impl<N: Node> Subject<N> {
                 Judge::BuiltIn(BuiltIn::ExpectationsMet),
                 Judge::BuiltIn(BuiltIn::Converges),
             ],
-            checks_answers: false,
-            unchecked: Account::default(),
-            has_sticky_clients: false,
             reaches: Vec::new(),
-            requested: Arc::default(),
-            deterministic: true,
-            records_measures: false,
-            coverage: None,
-            guide: None,
-            guided: false,
-            known_failures: Vec::new(),
-            reported_failures: Vec::new(),
-            other_bugs: Vec::new(),
-            saved_failure: None,
             scenario: None,
             source: None,
             runner: None,
             programs: None,
-            longest_timeout: None,
-            availability: None,
-            usual_sizes: Limits::default(),
-            default_settle: Some(Timing::DEFAULT.settle),
-            startup: Duration::ZERO,
-            replication_delay: Duration::ZERO,
-            quiet_digest: Digest::default(),
-            fails_quietly: false,
             events_max: None,
-            warning_levels: WarningLevels::default(),
             usual_activity: Arc::default(),
             options: RunOptions::default(),
             running: None,
             invalid_setting: None,
+            origin: Origin { spec_name: std::any::type_name::<N::Spec>(), ..Origin::default() },
+            promises: Promises { deterministic: true, ..Promises::default() },
+            recorded: Recorded::default(),
+            failures: FailureFilter::default(),
+            defaults: AdapterDefaults {
+                usual_sizes: Limits::default(),
+                default_settle: Some(Timing::DEFAULT.settle),
+            },
+            baseline: Baseline::default(),
         }
     }
 
@@ -348,26 +269,15 @@ impl<N: Node> Subject<N> {
     pub(crate) fn copy_settings<M: Node>(&mut self, other: &Subject<M>) {
         self.name.clone_from(&other.name);
         self.shape.clone_from(&other.shape);
-        self.requested.clone_from(&other.requested);
-        self.coverage.clone_from(&other.coverage);
         self.programs.clone_from(&other.programs);
-        self.known_failures.clone_from(&other.known_failures);
         self.invalid_setting.clone_from(&other.invalid_setting);
-        self.unchecked.clone_from(&other.unchecked);
-        self.checks_answers = other.checks_answers;
-        self.has_sticky_clients = other.has_sticky_clients;
-        self.is_test = other.is_test;
-        self.spec_name = other.spec_name;
-        self.deterministic = other.deterministic;
-        self.records_measures = other.records_measures;
-        self.longest_timeout = other.longest_timeout;
-        self.availability.clone_from(&other.availability);
-        self.usual_sizes.clone_from(&other.usual_sizes);
-        self.default_settle = other.default_settle;
-        self.startup = other.startup;
-        self.replication_delay = other.replication_delay;
+        self.origin.clone_from(&other.origin);
+        self.promises.clone_from(&other.promises);
+        self.recorded.clone_from(&other.recorded);
+        self.failures.clone_from(&other.failures);
+        self.defaults.clone_from(&other.defaults);
+        self.baseline.clone_from(&other.baseline);
         self.events_max = other.events_max;
-        self.warning_levels = other.warning_levels;
         self.options = other.options;
     }
 
@@ -380,13 +290,13 @@ impl<N: Node> Subject<N> {
     pub fn capabilities(&self) -> Capabilities {
         let runner = self.active_runner();
         let mut capabilities = runner.capabilities();
-        capabilities.repeats = self.deterministic;
+        capabilities.repeats = self.promises.deterministic;
         capabilities.controls_events = runner.event_control().is_some();
         capabilities
     }
 
     pub(crate) fn owner(&self) -> Owner {
-        Owner::new(&self.name, self.is_test)
+        Owner::new(&self.name, self.origin.is_test)
     }
 
     pub(crate) fn policy(&self) -> Policy {
@@ -407,7 +317,7 @@ impl<N: Node> Subject<N> {
         // The format counts for every kind of node, and explains the steps that this release does not know.
         SavedFailure::parse(text).kernel()?;
         let mut schedule = Schedule::parse_with(text, self.operations.parse)?;
-        if schedule.claim.kernel.is_none()
+        if schedule.header.version.is_none()
             && let Some(version) = self.saved_kernel(text)?
         {
             schedule.set_kernel(version);
@@ -430,7 +340,7 @@ impl<N: Node> Subject<N> {
             return Some(neighbour(saved, number, NEIGHBOUR_SEED));
         };
         let mut schedule = self.parse(text).ok()?;
-        schedule.claim.kernel = saved.claim.kernel;
+        schedule.header.version = saved.header.version;
         Some(schedule)
     }
 
@@ -450,8 +360,9 @@ impl<N: Node> Subject<N> {
     pub fn add(&mut self, property: Arc<dyn Property<N>>) {
         if property.needs_detailed_facts() {
             // Earlier copies of the check share the old value, and lack this property.
-            let old = *self.requested.read().unwrap_or_else(PoisonError::into_inner);
-            self.requested = Arc::new(RwLock::new(Recording { detailed_facts: true, ..old }));
+            let old = *self.recorded.requested.read().unwrap_or_else(PoisonError::into_inner);
+            self.recorded.requested =
+                Arc::new(RwLock::new(Recording { detailed_facts: true, ..old }));
         }
         let last = self.properties.len() - 1;
         self.properties.insert(last, Judge::Added(property));
@@ -459,14 +370,17 @@ impl<N: Node> Subject<N> {
 
     /// Adds a property of what clients see. It is judged before the properties of what nodes show.
     pub fn add_for_clients(&mut self, property: Arc<dyn Property<N>>) {
-        let property =
-            if self.has_sticky_clients { with_sticky_sessions(property) } else { property };
-        self.checks_answers = true;
+        let property = if self.promises.has_sticky_clients {
+            with_sticky_sessions(property)
+        } else {
+            property
+        };
+        self.promises.checks_answers = true;
         self.properties.insert(BEFORE_CLIENT_PROPERTIES, Judge::Added(property));
     }
 
     pub(crate) fn make_clients_sticky(&mut self) {
-        self.has_sticky_clients = true;
+        self.promises.has_sticky_clients = true;
         for judge in &mut self.properties {
             if let Judge::Added(property) = judge {
                 *property = with_sticky_sessions(property.clone());
@@ -477,7 +391,7 @@ impl<N: Node> Subject<N> {
     pub(crate) fn skip_clause(&mut self, clause: Clause) {
         self.accept_clause(clause);
         let sentence = format!("the clause `{clause}`, which is turned off");
-        self.unchecked.leave_out(Topic::Clause, clause.name(), sentence);
+        self.promises.unchecked.leave_out(Topic::Clause, clause.name(), sentence);
     }
 
     fn accept_clause(&mut self, clause: Clause) {
@@ -494,7 +408,7 @@ impl<N: Node> Subject<N> {
             return verdict;
         }
         let mut account = trace.remarks.account.clone();
-        account.merge(&self.unchecked);
+        account.merge(&self.promises.unchecked);
         account.escape_gaps().into_iter().next().map_or(verdict, RunVerdict::Unknown)
     }
 
@@ -572,8 +486,8 @@ impl<N: Node> Subject<N> {
                 quiet.timing.settle = STARTUP_MAX;
                 trace = self.run(&quiet, Recording::default());
             }
-            self.startup = slow_startup(&trace);
-            self.quiet_digest = trace.digest;
+            self.baseline.startup = slow_startup(&trace);
+            self.baseline.quiet_digest = trace.digest;
         }
         if self.policy().is_external
             && let End::Unreliable { reason } = &trace.end
@@ -581,7 +495,7 @@ impl<N: Node> Subject<N> {
             return Err(Error::new(reason.clone()));
         }
         self.measure_replication_delay(&trace.history);
-        self.fails_quietly = self.policy().is_external
+        self.baseline.fails_quietly = self.policy().is_external
             && matches!(self.judge(&observe(&trace, quiet.nodes), true), RunVerdict::Broken(_));
         (self.shape.roles, self.shape.dependencies) = (trace.roles, trace.dependencies);
         self.shape.roles.sort_unstable();
@@ -605,7 +519,7 @@ impl<N: Node> Subject<N> {
     #[doc(hidden)]
     #[must_use]
     pub fn availability_problem(&self) -> Option<String> {
-        let claim = self.availability.as_ref()?;
+        let claim = self.promises.availability.as_ref()?;
         let parts = self.active_runner().watcher().map(|it| it.traits().parts).unwrap_or_default();
         let is_role = |name: &str| parts.nodes.iter().any(|node| node.role == name);
         let problem = match (claim.roles().find(|role| !is_role(role)), parts.nodes.first()) {
@@ -627,19 +541,21 @@ impl<N: Node> Subject<N> {
     /// Whether the user has set the time to settle. It is then a promise of the system.
     pub(crate) fn has_chosen_settle(&self) -> bool {
         let settle = self.shape.timing.settle;
-        self.default_settle.is_none_or(|it| ![it, Timing::DEFAULT.settle].contains(&settle))
+        self.defaults
+            .default_settle
+            .is_none_or(|it| ![it, Timing::DEFAULT.settle].contains(&settle))
     }
 
     /// The data that a fast run records: only what the properties and measurements need.
     pub fn fast_recording(&self) -> Recording {
         let own = Recording {
             views: !self.reaches.is_empty(),
-            fault_timeline: self.records_measures,
-            detailed_facts: self.coverage.is_some(),
-            gauges: self.records_measures,
+            fault_timeline: self.recorded.records_measures,
+            detailed_facts: self.recorded.coverage.is_some(),
+            gauges: self.recorded.records_measures,
             ..Recording::default()
         };
-        own.union(*self.requested.read().unwrap_or_else(PoisonError::into_inner))
+        own.union(*self.recorded.requested.read().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// All events and gauges, and the optional data that the properties need.
@@ -756,7 +672,9 @@ pub(crate) fn work_folder(subject: &Subject<AnyNode>) -> PathBuf {
 impl Subject<AnyNode> {
     /// Names the next phase of a check of a target file in virtual time.
     pub(crate) fn print_phase(&self, settings: &Settings, phase: &str, text: &str) {
-        if let Some(print) = settings.rerun_output.filter(|_| self.policy().has_costly_programs) {
+        if let Some(print) =
+            settings.invocation.rerun_output.filter(|_| self.policy().has_costly_programs)
+        {
             print(&format!("  {phase:<10}{text}"));
         }
     }

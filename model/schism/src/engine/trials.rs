@@ -64,7 +64,7 @@ pub(crate) fn search_watcher(subject: &Subject<AnyNode>) -> Option<Arc<dyn Watch
 /// `None` unless the search watches programs.
 pub(crate) fn make_trials(engine: &Engine, first_set_up: Seed) -> Result<Option<Watch>, Error> {
     let shape = &engine.subject.shape;
-    if engine.subject.fails_quietly {
+    if engine.subject.baseline.fails_quietly {
         engine
             .kept_runs()
             .failed_trials
@@ -77,7 +77,7 @@ pub(crate) fn make_trials(engine: &Engine, first_set_up: Seed) -> Result<Option<
     // A second worker needs a second cluster, which can form while the first one shows its timeouts.
     let is_parallel = settings.effort.workers() > 1
         && subject.has_postponed_trial()
-        && subject.longest_timeout.is_none()
+        && subject.promises.longest_timeout.is_none()
         && shape.nodes > 1;
     let timeouts = || subject.watch_trial(settings, || measure_timeouts(engine))?;
     let programs = || {
@@ -95,7 +95,7 @@ pub(crate) fn make_trials(engine: &Engine, first_set_up: Seed) -> Result<Option<
     let ProgramTrial { code, value_size_max, mut sightings, hub } = trial?.unwrap_or_default();
     subject.watch_trial(settings, || make_base_runs(engine))??;
     sightings.append(&mut engine.kept_runs().sightings);
-    let (traits, usual) = (watcher.traits(), &engine.subject.usual_sizes);
+    let (traits, usual) = (watcher.traits(), &engine.subject.defaults.usual_sizes);
     let chosen = |range: &RangeInclusive<u32>, usual: &Option<_>| {
         Some(range.clone()).filter(|it| usual.as_ref() != Some(it))
     };
@@ -158,8 +158,9 @@ fn try_programs(
         looks_for_hub.then(|| subject.run_and_judge(&quiet).0)
     };
     if let Some(trace) = trace {
-        trial.hub = find_hub(&quiet, &trace.steps, &trace.remarks.sightings).filter(|_| !needs_run);
-        trial.sightings = trace.remarks.sightings;
+        trial.hub = find_hub(&quiet, &trace.steps, &trace.remarks.feedback.sightings)
+            .filter(|_| !needs_run);
+        trial.sightings = trace.remarks.feedback.sightings;
     }
     if needs_run {
         announce("a run with large values");
@@ -170,9 +171,10 @@ fn try_programs(
         let (trace, verdict) = subject.run_and_judge(&schedule);
         let operations = trace.history.operations.iter().filter(|it| it.step.is_some());
         let stored = operations.take_while(|it| matches!(it.outcome, Outcome::Ok(_))).count() / 2;
-        trial.hub =
-            trial.hub.or_else(|| find_hub(&schedule, &trace.steps, &trace.remarks.sightings));
-        trial.sightings.extend(trace.remarks.sightings);
+        trial.hub = trial
+            .hub
+            .or_else(|| find_hub(&schedule, &trace.steps, &trace.remarks.feedback.sightings));
+        trial.sightings.extend(trace.remarks.feedback.sightings);
         if matches!(verdict, RunVerdict::Broken(_)) {
             engine.kept_runs().failed_trials.push(schedule);
         }

@@ -200,7 +200,7 @@ fn run_check<N: Node>(mut check: Check<N>, row: &Row, mode: Mode) -> Outcome {
         Mode::Search(cases) => check = check.cases(cases).seed(1),
     }
     let settings = check.settings();
-    (settings.save, settings.corpus, settings.page) = (None, None, None);
+    (settings.save, settings.corpus, settings.invocation.page) = (None, None, None);
     settings.shrink_time_max = Some(Duration::from_millis(1));
     match check.try_run(&mut |_| {}) {
         Ok(result) => Outcome { verdict: Some(result.verdict), report: result.report },

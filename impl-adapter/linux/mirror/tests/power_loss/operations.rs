@@ -96,7 +96,8 @@ fn rewording_the_operations_changes_nothing_but_their_text() {
         let reworded = run(&changes, (LATEST, &fault), Some(|_| "removes `wal`".to_owned()));
         assert_eq!(descriptions(&reworded), vec!["removes `wal`"; count], "{point}");
         let [usual, reworded] = [usual, reworded].map(|trace| {
-            let (points, sightings) = (trace.remarks.injection_points, trace.remarks.sightings);
+            let (points, sightings) =
+                (trace.remarks.feedback.injection_points, trace.remarks.feedback.sightings);
             assert!(!points.is_empty() && !sightings.is_empty());
             format!("{:?} {:?} {points:?} {sightings:?}", trace.digest, trace.ended)
         });
@@ -137,7 +138,7 @@ fn a_crash_after_the_sync_of_a_new_file_follows_the_sync_of_its_name() {
 #[test]
 fn a_search_aims_at_a_directory_only_if_the_program_syncs_one() {
     let has_point = |changes: &[Operation]| {
-        let points = run(changes, (LATEST, "heal"), None).remarks.injection_points;
+        let points = run(changes, (LATEST, "heal"), None).remarks.feedback.injection_points;
         let sync = r#"Disk { call: Syncs, file: Some("."),"#;
         points.iter().any(|point| format!("{:?}", point.effect).starts_with(sync))
     };

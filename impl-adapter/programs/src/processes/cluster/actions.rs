@@ -149,7 +149,7 @@ where
         let contact = self.actions.next_contact.take();
         if name == FLUSH_ACTION {
             let at = self.state.recorder.next_moment(self.state.now());
-            self.state.recorder.trace.remarks.flushes.begin(at);
+            self.state.recorder.trace.remarks.clients.flushes.begin(at);
         }
         if action.traits.change.is_some() {
             self.nodes[node.index()].member.begin(action, contact);
@@ -316,7 +316,7 @@ where
         self.hosts.publish(Change::Action(name, error.as_deref()));
         if name == FLUSH_ACTION {
             let at = self.state.recorder.next_moment(self.state.now());
-            self.state.recorder.trace.remarks.flushes.end(at, error.is_none());
+            self.state.recorder.trace.remarks.clients.flushes.end(at, error.is_none());
         }
         count_action(&mut self.state.recorder.trace.remarks.account, name, error);
     }

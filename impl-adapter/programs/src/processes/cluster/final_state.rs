@@ -52,10 +52,10 @@ where
         let rules = Rules {
             allows_stale_reads: (self.workload.allows_stale_reads)(&self.system)
                 || self.asks_judge(),
-            ..Rules::new(self.state.timing.settle, &self.state.claim)
+            ..Rules::new(self.state.timing.settle, self.state.idle)
         };
         match H::IS_SIMULATED {
-            true => rules.in_virtual_time(false),
+            true => rules.in_virtual_time(),
             false => rules,
         }
     }

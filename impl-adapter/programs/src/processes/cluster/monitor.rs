@@ -107,7 +107,7 @@ where
             if let Some(sample) = sample {
                 let at = self.state.recorder.next_moment(self.state.now());
                 self.hosts.publish(Change::Scrape(node, &sample));
-                self.state.recorder.trace.remarks.scrapes.record(at, node, sample);
+                self.state.recorder.trace.remarks.processes.scrapes.record(at, node, sample);
             }
             if self.state.node(node).is_up && sampler.next.is_empty() {
                 sampler

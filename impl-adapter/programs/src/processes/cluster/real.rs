@@ -525,7 +525,10 @@ impl RealCluster {
         // An assertion that has failed before says more.
         self.notice_assertions();
         let remarks = &mut self.state.recorder.trace.remarks;
-        remarks.exited.extend((!is_sidecar && remarks.violation.is_none()).then_some(node));
+        remarks
+            .processes
+            .exited
+            .extend((!is_sidecar && remarks.violation.is_none()).then_some(node));
         let text = describe_exit(node, is_sidecar, status, &self.hosts.last_output(node));
         self.fail_with_cause(&EXIT, node, text, status);
     }

@@ -76,6 +76,7 @@ where
                 .recorder
                 .trace
                 .remarks
+                .clients
                 .errors
                 .push((operation, Account::NODE_DOWN.to_owned()));
             return operation;
@@ -151,7 +152,7 @@ where
         answer.iter().for_each(|it| self.hosts.publish(Change::Answered(operation, it.clone())));
         let now = self.state.now();
         self.sessions.first_starts.entry(key).and_modify(|latest| *latest = None);
-        let recorded = &mut self.state.recorder.trace.remarks.exchanges;
+        let recorded = &mut self.state.recorder.trace.remarks.clients.exchanges;
         recorded.extend(exchanges.into_iter().map(|exchange| (operation, exchange)));
         let entry = &mut self.state.recorder.trace.history.operations[operation];
         entry.node = Some(node);
@@ -178,9 +179,9 @@ where
         let remarks = &mut self.state.recorder.trace.remarks;
         remarks.doubts.extend(self.clients.take_unrecorded_problem());
         if let Some(Problem::Unreadable(text)) = &problem {
-            remarks.unreadable_answers.push((operation, text.clone()));
+            remarks.clients.unreadable_answers.push((operation, text.clone()));
         }
-        remarks.errors.extend(problem.map(|problem| (operation, problem.to_string())));
+        remarks.clients.errors.extend(problem.map(|problem| (operation, problem.to_string())));
         if let Some(value) = unwritten {
             let text = format!("{node} answered {op} with `{value}`, which nobody wrote.");
             self.state.fail(&UNWRITTEN_VALUE, vec![node], text).operations.push(operation);

@@ -181,7 +181,7 @@ impl Restarts {
             remarks.notes.push(("restarts", text));
             let role = system.named_roles().iter().find(|role| role.has(*node));
             let role = role.map_or(name, |role| role.name.clone());
-            remarks.restarts.extend(std::iter::repeat_n(role, *total as usize));
+            remarks.processes.restarts.extend(std::iter::repeat_n(role, *total as usize));
         }
     }
 }

@@ -328,9 +328,7 @@ impl SimulatedCluster {
                     break;
                 }
                 Some(Stage::Quiesce { idle }) => {
-                    let mut header = Schedule::<AnyOp>::new(1);
-                    header.set_idle(idle);
-                    self.state.claim = header.claim;
+                    self.state.idle = idle;
                     self.end_writers();
                     self.finish_upgrade_jobs().await?;
                     quiesce(self).await?;
@@ -549,8 +547,9 @@ impl SimulatedCluster {
         self.hosts.open.retain(|&operation, answer| {
             let Some(outcome) = recorder.outcome(operation) else { return true };
             let trace = &recorder.trace;
-            let error = trace.remarks.errors.iter().rfind(|(other, _)| *other == operation);
-            let exchanges = trace.remarks.exchanges.iter().filter(|(other, _)| *other == operation);
+            let error = trace.remarks.clients.errors.iter().rfind(|(other, _)| *other == operation);
+            let exchanges =
+                trace.remarks.clients.exchanges.iter().filter(|(other, _)| *other == operation);
             let exchanges = exchanges
                 .map(|(_, it)| (it.order, it.node.0, it.sent.clone(), it.received.clone()));
             Notice::Completed {
@@ -565,9 +564,9 @@ impl SimulatedCluster {
         });
         // The final reads need their errors.
         if self.state.quiesced_at.is_none() {
-            recorder.trace.remarks.errors.clear();
+            recorder.trace.remarks.clients.errors.clear();
         }
-        recorder.trace.remarks.exchanges.clear();
+        recorder.trace.remarks.clients.exchanges.clear();
         for record in recorder.trace.events.drain(..) {
             if let EventKind::Note(text) = record.kind {
                 Notice::Note(record.node.map(|node| node.0), text).send();

@@ -220,7 +220,10 @@ fn add_exchanges(
     exchanges: Vec<(u64, u32, String, Option<String>)>,
 ) {
     for (order, node, sent, received) in exchanges {
-        remarks.exchanges.push((operation, Exchange { order, node: NodeId(node), sent, received }));
+        remarks
+            .clients
+            .exchanges
+            .push((operation, Exchange { order, node: NodeId(node), sent, received }));
     }
 }
 
@@ -239,7 +242,7 @@ impl SystemHarness {
         let samples_metrics = tries_digest || schedule.expects_gauges();
         let mut header = Schedule { timing, seed: schedule.seed, ..Schedule::new(schedule.nodes) };
         header.set_kernel(system.kernel);
-        header.set_settings(schedule.settings().to_vec());
+        header.header.settings = schedule.header.settings.clone();
         let observations = traffic::new_observations(schedule.nodes, &system.system);
         observations.volumes.borrow_mut().shared = system.known_shared(schedule);
         SystemHarness {
@@ -293,7 +296,7 @@ impl SystemHarness {
         let mut trial = SystemHarness::new(Arc::clone(&self.system), &Schedule::new(nodes));
         trial.serving.replace(None);
         trial.options.shares_events = self.header.seed == trial.header.seed
-            && self.header.settings().is_empty()
+            && self.header.header.settings.is_empty()
             && !self.options.has_probes;
         trial.execute(&trial.header.clone());
         let serving = trial.serving.take();
@@ -345,7 +348,7 @@ impl SystemHarness {
         boot.aliases.iter_mut().for_each(|alias| alias.is_writable = true);
         let paths = self.system.paths();
         let start = Start {
-            source: paths.source.with_settings(self.header.settings()),
+            source: paths.source.with_settings(&self.header.header.settings),
             directory: paths.directory.clone(),
             nodes: self.header.nodes,
             client_timeout: self.header.timing.client_timeout,
@@ -555,7 +558,10 @@ impl SystemHarness {
             Notice::Completed { operation, node, outcome, error, exchanges } => {
                 self.state.borrow_mut().orders.open_requests -= 1;
                 let remarks = &mut run.extend_trace().0.remarks;
-                remarks.errors.extend(error.map(|error| (operation, self.with_real_paths(error))));
+                remarks
+                    .clients
+                    .errors
+                    .extend(error.map(|error| (operation, self.with_real_paths(error))));
                 if self.options.is_shown {
                     add_exchanges(remarks, operation, exchanges);
                 }
@@ -567,7 +573,7 @@ impl SystemHarness {
             }
             Notice::Scrape(node, scrape) => {
                 let (trace, at) = run.extend_trace();
-                trace.remarks.scrapes.record(at, NodeId(node), scrape);
+                trace.remarks.processes.scrapes.record(at, NodeId(node), scrape);
             }
             Notice::Note(node, text) => run.note(node.map(NodeId), self.with_real_paths(text)),
             Notice::ActionState(node, state) => self.take_action_state(run, NodeId(node), state),
@@ -645,7 +651,8 @@ impl SystemHarness {
             trace.remarks.logs = self.nodes().zip(logs).collect();
         }
         if let Some(defect) = self.first_defect(trace.ended.time) {
-            trace.remarks.has_unprinted_defect = self.observations.has_unprinted_defect.get();
+            trace.remarks.processes.has_unprinted_defect =
+                self.observations.has_unprinted_defect.get();
             let found = trace.remarks.violation.get_or_insert_with(|| defect.clone());
             if found.failure != defect.failure {
                 found.explanation += &format!("\nIn the same run, {}", defect.explanation);
@@ -666,7 +673,7 @@ impl SystemHarness {
         self.system.system.complete_remarks(trace, ProgramRemarks::new(label_packet, Vec::new()));
         let State { findings, moments, archives, operator: OperatorMachine { calls, .. }, .. } =
             self.state.take();
-        trace.remarks.system_calls += calls;
+        trace.remarks.processes.system_calls += calls;
         if let Some(violation) = &mut trace.remarks.violation {
             violation.explanation =
                 self.with_real_paths(std::mem::take(&mut violation.explanation));
@@ -753,7 +760,7 @@ impl Harness<Server> for SystemHarness {
         if reads.is_none() {
             self.await_followers(run);
         }
-        let stage = reads.map_or(Stage::Quiesce { idle: run.schedule().idle() }, Stage::Read);
+        let stage = reads.map_or(Stage::Quiesce { idle: run.schedule().header.idle }, Stage::Read);
         self.run_until(run, Some(stage), Progress::Finished);
         self.await_agreement(run);
         if self.begins_unformed && matches!(self.state.borrow().end, Some(End::Settled { .. })) {

@@ -230,11 +230,11 @@ impl Server {
             .borrow_mut()
             .subscribe(io.id(), &system.containers_beside(own.container()));
         io.host.is_watched = true;
-        io.host.has_logged_facts = own.facts.are_judged();
+        io.host.facts.has_logged_facts = own.facts.are_judged();
         let has_plain_role = system.system.has_plain_role(io.id());
-        io.host.lacks_plain_role = !has_plain_role;
-        io.host.has_role_facts = own.has_role_facts;
-        io.host.default_group = system.system.group_of_facts(io.id());
+        io.host.facts.lacks_plain_role = !has_plain_role;
+        io.host.facts.has_role_facts = own.has_role_facts;
+        io.host.facts.default_group = system.system.group_of_facts(io.id());
         for (name, members) in system.system.named_groups(io.peers().len() as u32 + 1) {
             io.group(name).set_members(members.iter());
         }
@@ -457,9 +457,11 @@ impl Program<Server> for Jobs {
             Output::Stalled(stall) => {
                 let stalled = self.code.describe_stall(*stall);
                 log(&format!("WARN thread {} stalls {}", stalled.thread, stalled.position));
-                io.host.stall_events.push(StallEvent::Began(stalled));
+                io.host.event.stall_events.push(StallEvent::Began(stalled));
             }
-            Output::Resumed(overtakers) => io.host.stall_events.push(StallEvent::Ended(overtakers)),
+            Output::Resumed(overtakers) => {
+                io.host.event.stall_events.push(StallEvent::Ended(overtakers))
+            }
             Output::Shared(used) => {
                 let is_own = self.container.as_ref() == Some(&used.container);
                 // The private files of other containers end with the life of the node.

@@ -30,15 +30,15 @@ impl<N: Node> Disk<'_, N> {
         let copy = self.io.stored_files.unused_name();
         let is_synced = self.io.disk().was_synced(log);
         let host = &self.io.host;
-        let change = if host.kernel.min(host.options.saved_on).has(KernelBehaviour::UnsavedTruncations)
-        {
-            // The log must still exist if a power loss keeps only its name.
-            self.io.stored_files.creation_of(log).is_synced = is_synced;
-            let inode = self.io.stored_files.directory().inode(log);
-            Truncation { inode, copy: &copy, length }.encode()
-        } else {
-            change(Kind::TruncationOfName, &[(log, &copy)])
-        };
+        let change =
+            if host.kernel.min(host.options.saved_on).has(KernelBehaviour::UnsavedTruncations) {
+                // The log must still exist if a power loss keeps only its name.
+                self.io.stored_files.creation_of(log).is_synced = is_synced;
+                let inode = self.io.stored_files.directory().inode(log);
+                Truncation { inode, copy: &copy, length }.encode()
+            } else {
+                change(Kind::TruncationOfName, &[(log, &copy)])
+            };
         self.io.stored_files.note_copy(log, &copy, is_synced);
         let source = source.filter(|_| !self.io.stored_files.has_first_rules);
         match source.filter(|file| self.io.disk().durable_length(*file) < shared) {

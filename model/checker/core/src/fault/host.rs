@@ -202,13 +202,48 @@ pub struct HostState {
     pub moves: Vec<u32>,
     /// Set while [`HostFault::ResetConnections`] concerns only the connections with this node.
     pub reset_peer: Option<schism_history::id::NodeId>,
-    /// Whether the program has ended in this event, because it got no memory or no descriptor.
-    pub is_exhausted: bool,
     /// The adapter sets this to the time of each event, in its own unit. The simulator clears it after
     /// the event's last effect, so it stays set if a crash has dropped some.
     pub unfinished_event: Option<u64>,
     /// Until this reading of the node's monotonic clock, only its own timers and effects can lead to further events.
     pub quiet_until: schism_history::time::Time,
+    /// See [`Io::record_output`](crate::node::Io::record_output).
+    pub recent_output: std::collections::VecDeque<(schism_history::time::Time, String)>,
+    /// Set by an adapter whose program a search may watch. It then adds to `seen`.
+    pub is_watched: bool,
+    /// The stall that the program's threads have.
+    pub stall: Option<super::ActiveStall>,
+    pub event: EventReport,
+    pub wake_up: WakeUp,
+    pub facts: FactSource,
+}
+
+/// What an adapter reports about the current event. The simulator takes it when the event ends.
+#[derive(Clone, Default, Debug)]
+pub struct EventReport {
+    /// Whether the program has ended in this event, because it got no memory or no descriptor.
+    pub is_exhausted: bool,
+    /// The faults that a call of the program has met during this event.
+    pub hits: Vec<HostFault>,
+    /// Set if the program has exited in this event, and a supervisor restarts it.
+    pub supervised_exit: Option<Box<SupervisedExit>>,
+    /// The calls that have led to the panic or the crash of this event, the innermost first.
+    pub backtrace: Vec<String>,
+    /// The failure for which the adapter ends this event by a panic. The simulator sets its time.
+    pub violation: Option<Box<schism_history::verdict::Violation>>,
+    /// The things that the program has done in this event.
+    pub seen: Vec<Seen>,
+    /// The number of system calls that a watched program has made in this event.
+    pub calls: u64,
+    /// The warnings that the adapter has raised in this event.
+    pub warnings: Vec<crate::warning::Warning>,
+    /// The stalls that have begun or ended in this event.
+    pub stall_events: Vec<super::StallEvent>,
+}
+
+/// When and how the threads of a program run, as the simulator has decided it.
+#[derive(Clone, Default, Debug)]
+pub struct WakeUp {
     /// The step [`Fault::WakeLate`](super::Fault::WakeLate) that lasts, and its delay.
     pub late_wake: Option<(usize, Duration)>,
     /// Whether the kernel takes the input of this event without running a thread, because more inputs follow.
@@ -223,31 +258,11 @@ pub struct HostState {
     pub has_nagle: bool,
     /// Whether another thread may run after any system call.
     pub interleaves_calls: bool,
-    /// The faults that a call of the program has met during this event.
-    pub hits: Vec<HostFault>,
-    /// Set if the program has exited in this event, and a supervisor restarts it.
-    pub supervised_exit: Option<Box<SupervisedExit>>,
-    /// The calls that have led to the panic or the crash of this event, the innermost first.
-    pub backtrace: Vec<String>,
+}
 
-    /// The failure for which the adapter ends this event by a panic. The simulator sets its time.
-    pub violation: Option<Box<schism_history::verdict::Violation>>,
-
-    /// See [`Io::record_output`](crate::node::Io::record_output).
-    pub recent_output: std::collections::VecDeque<(schism_history::time::Time, String)>,
-
-    /// Set by an adapter whose program a search may watch. It then adds to `seen`.
-    pub is_watched: bool,
-    /// The things that the program has done in this event.
-    pub seen: Vec<Seen>,
-    /// The number of system calls that a watched program has made in this event.
-    pub calls: u64,
-    /// The stall that the program's threads have.
-    pub stall: Option<super::ActiveStall>,
-    /// The warnings that the adapter has raised in this event.
-    pub warnings: Vec<crate::warning::Warning>,
-    /// The stalls that have begun or ended in this event.
-    pub stall_events: Vec<super::StallEvent>,
+/// How the facts of a program are read. Its adapter sets this.
+#[derive(Clone, Default, Debug)]
+pub struct FactSource {
     /// The address by which facts may name the node.
     pub address: Option<std::net::IpAddr>,
     /// Whether patterns take facts for the reference model from the program's output.

@@ -6,7 +6,6 @@ use super::{ActionSet, Hazard, is_action_word};
 use super::{
     DamageKind, DiskFault, FilePattern, HostFault, LINK_RESETS, NamedNode, is_version_change,
 };
-use schism_base::kernel_version::KernelVersion;
 use schism_history::id::NodeId;
 use schism_history::time::{DurationText, micros};
 use std::collections::BTreeSet;
@@ -38,15 +37,6 @@ pub struct Nemesis {
     #[doc(hidden)]
     pub survives_task_panics: bool,
     pub hazards: BTreeSet<Hazard>,
-    /// The word `kernel` of a header. It is kept here, because `Schedule` and `Timing` cannot get new fields.
-    #[doc(hidden)]
-    pub kernel: Option<KernelVersion>,
-    /// The word `settings` of a header, for the same reason.
-    #[doc(hidden)]
-    pub settings: Vec<(String, String)>,
-    /// The word `idle` of a header, for the same reason.
-    #[doc(hidden)]
-    pub idle: Option<std::time::Duration>,
     /// The nodes of a target file with roles. Texts have their names in place of their numbers.
     #[doc(hidden)]
     pub named_nodes: Vec<NamedNode>,
@@ -67,9 +57,6 @@ impl Nemesis {
         regions: Regions::NONE,
         survives_task_panics: false,
         hazards: BTreeSet::new(),
-        kernel: None,
-        idle: None,
-        settings: Vec::new(),
         named_nodes: Vec::new(),
         actions: ActionSet { all: Vec::new(), initial_members: None, outsiders: Vec::new() },
     };
@@ -117,17 +104,8 @@ impl Nemesis {
     /// A claim without faults, which keeps the regions and [`Nemesis::task_panics`].
     #[must_use]
     pub fn without_faults(&self) -> Nemesis {
-        let Nemesis { regions, survives_task_panics, kernel, settings, idle, named_nodes, .. } =
-            self.clone();
-        Nemesis {
-            regions,
-            survives_task_panics,
-            kernel,
-            settings,
-            idle,
-            named_nodes,
-            ..Nemesis::NONE
-        }
+        let Nemesis { regions, survives_task_panics, named_nodes, .. } = self.clone();
+        Nemesis { regions, survives_task_panics, named_nodes, ..Nemesis::NONE }
     }
 
     /// Adds a kind to the claim, but only for nodes with this role:

@@ -405,33 +405,13 @@ pub fn unknown_word(what: &str, word: &str, known: &[&str]) -> String {
 /// or more than a third of the letters of `word`.
 pub fn nearest_word<'a>(word: &str, known: &[&'a str]) -> Option<&'a str> {
     const LONGEST: usize = 24;
-    let word: Vec<char> = word.chars().take(LONGEST + 1).collect();
-    if word.len() > LONGEST {
+    let letters = word.chars().count();
+    if letters > LONGEST {
         return None;
     }
-    let candidates = known.iter().map(|known| (edit_distance(&word, known), *known));
+    let candidates = known.iter().map(|known| (strsim::osa_distance(word, known), *known));
     let (typos, nearest) = candidates.min_by_key(|(typos, _)| *typos)?;
-    (typos <= 2 && typos * 3 <= word.len()).then_some(nearest)
-}
-
-/// The number of letters to insert, delete, replace or swap with their neighbour to turn one word
-/// into the other (optimal string alignment distance).
-fn edit_distance(word: &[char], known: &str) -> usize {
-    let known: Vec<char> = known.chars().collect();
-    let mut before = vec![0; known.len() + 1];
-    let mut above: Vec<usize> = (0..=known.len()).collect();
-    for (i, a) in word.iter().enumerate() {
-        let mut row = vec![i + 1];
-        for (j, b) in known.iter().enumerate() {
-            let mut best = (above[j] + usize::from(a != b)).min(above[j + 1] + 1).min(row[j] + 1);
-            if i > 0 && j > 0 && *a == known[j - 1] && word[i - 1] == *b {
-                best = best.min(before[j - 1] + 1);
-            }
-            row.push(best);
-        }
-        before = std::mem::replace(&mut above, row);
-    }
-    above[known.len()]
+    (typos <= 2 && typos * 3 <= letters).then_some(nearest)
 }
 
 #[cfg(test)]

@@ -108,16 +108,10 @@ fn header<Op>(line: &mut Line) -> Result<Schedule<Op>, Error> {
             "client-timeout" => schedule.timing.client_timeout = duration(line)?,
             "linger" => schedule.timing.linger = duration(line)?,
             "settle" => schedule.timing.settle = duration(line)?,
-            "idle" => schedule.set_idle(Some(duration(line)?)),
-            "version" | "kernel" => schedule.claim.kernel = Some(kernel(line)?),
-            "settings" => schedule.set_settings(settings(line)?),
-            _ => {
-                let Nemesis { kernel, settings, idle, .. } = schedule.claim;
-                schedule.claim = claim(line)?;
-                schedule.claim.kernel = kernel;
-                schedule.set_idle(idle);
-                schedule.set_settings(settings);
-            }
+            "idle" => schedule.header.idle = Some(duration(line)?),
+            "version" | "kernel" => schedule.header.version = Some(kernel(line)?),
+            "settings" => schedule.header.settings = settings(line)?,
+            _ => schedule.claim = claim(line)?,
         }
     }
     Ok(schedule)
@@ -150,7 +144,7 @@ pub fn with_given_version(text: &str, version: KernelVersion) -> String {
         let part = without_comment(line).split(';').next().unwrap_or_default().trim_end();
         let lower = part.to_ascii_lowercase();
         if let Ok(schedule) = header::<()>(&mut Line::new(part, &lower, 1, 0, part.len())) {
-            if schedule.claim.kernel.is_some() {
+            if schedule.header.version.is_some() {
                 break;
             }
             let before_claim = lower.split(" survives ").next().unwrap_or_default().trim_end();

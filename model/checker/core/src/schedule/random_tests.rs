@@ -286,6 +286,7 @@ fn schedule() -> impl Strategy<Value = Steps> {
     let seed = prop_oneof![Just(0), any::<u64>()].prop_map(Seed);
     (1..=2_000_u32, seed, noise(), claim(), timing(), steps()).prop_map(
         |(nodes, seed, noise, claim, timing, steps)| Schedule {
+            header: super::Header::default(),
             nodes,
             seed,
             noise,

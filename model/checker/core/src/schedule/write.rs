@@ -93,14 +93,15 @@ impl<Op> Schedule<Op> {
                 fields.push(format!("{word} {}", duration_text(span)));
             }
         }
-        fields.extend(self.idle().map(|time| format!("idle {}", duration_text(time))));
-        if let Some(version) = self.claim.kernel {
+        fields.extend(self.header.idle.map(|time| format!("idle {}", duration_text(time))));
+        if let Some(version) = self.header.version {
             // The releases that have only these versions know only this word.
             let word = if version.number() <= 3 { "kernel" } else { "version" };
             fields.push(format!("{word} {}", version.number()));
         }
-        if !self.settings().is_empty() {
-            let values = self.settings().iter().map(|(name, value)| format!(" {name}={value}"));
+        if !self.header.settings.is_empty() {
+            let values =
+                self.header.settings.iter().map(|(name, value)| format!(" {name}={value}"));
             fields.push(format!("settings{}", values.collect::<String>()));
         }
         let claim = self.claim.to_string();

@@ -166,7 +166,10 @@ impl RunProfile {
             phases: None,
             timeline: observation.fault_timeline().clone(),
             gauges: observation.gauges().to_vec(),
-            scrapes: observation.remarks.map(|all| all.scrapes.clone()).unwrap_or_default(),
+            scrapes: observation
+                .remarks
+                .map(|all| all.processes.scrapes.clone())
+                .unwrap_or_default(),
         };
         profile.add_requests(
             client_requests(observation),

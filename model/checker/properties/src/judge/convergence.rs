@@ -29,7 +29,8 @@ impl<N: Node> Property<N> for Converges {
 
     #[deny(clippy::wildcard_enum_match_arm)]
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
-        if let Some(missed) = observation.remarks.and_then(|remarks| remarks.missed_claim.as_ref())
+        if let Some(missed) =
+            observation.remarks.and_then(|remarks| remarks.ending.missed_claim.as_ref())
         {
             return Verdict::Fail(super::missed_claim::violation(missed, observation));
         }
@@ -69,7 +70,8 @@ impl<N: Node> Property<N> for Converges {
                 disagreeing.clone(),
             ),
             End::Settled { .. } | End::Open => {
-                let found = observation.remarks.and_then(|remarks| remarks.unconverged.clone());
+                let found =
+                    observation.remarks.and_then(|remarks| remarks.ending.unconverged.clone());
                 return found.map_or(Verdict::Pass, Verdict::Fail);
             }
             End::Unsettled { waited } => (

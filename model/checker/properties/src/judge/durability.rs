@@ -30,7 +30,7 @@ fn buffered_history<'a, N: Node>(
     BufferedHistory {
         history: observation.history,
         is_flush,
-        flushes: observation.remarks.map_or(&[], |remarks| &remarks.flushes.completed),
+        flushes: observation.remarks.map_or(&[], |remarks| &remarks.clients.flushes.completed),
         crashes: changes
             .iter()
             .filter(|it| it.down.is_some())

@@ -144,7 +144,7 @@ fn describe_requests<N: Node>(
     };
     let is_refused = |request: &&usize| !matches!(operations[**request].outcome, Outcome::Unknown);
     let refused = requests.iter().filter(is_refused).count();
-    let mut errors = observation.remarks.iter().flat_map(|remarks| &remarks.errors);
+    let mut errors = observation.remarks.iter().flat_map(|remarks| &remarks.clients.errors);
     let error = errors.rfind(|(operation, _)| requests.contains(operation));
     let error =
         error.map_or_else(String::new, |(_, text)| format!("; the last error was `{text}`"));

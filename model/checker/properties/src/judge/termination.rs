@@ -42,7 +42,9 @@ impl<N: Node> Property<N> for NoPanic {
         {
             failure = failure.with_cause(printed.rsplit(" | ").next().unwrap_or(printed));
         }
-        if let Some(function) = observation.remarks.and_then(|it| it.panic_function.as_ref()) {
+        if let Some(function) =
+            observation.remarks.and_then(|it| it.processes.panic_function.as_ref())
+        {
             failure = failure.with_detail(&format!("in {function}"));
         }
         Verdict::Fail(Violation {

@@ -159,11 +159,12 @@ impl<N: Node<Spec: Spec<Op = stream::Op, Ret = stream::Answer>>> Property<N> for
         }
         let found = to_verdict(name, &history, self.check_drain(&history, &names));
         let Verdict::Fail(violation) = &found else { return found };
-        let mut unreadable = observation.remarks.iter().flat_map(|it| &it.unreadable_answers);
+        let mut unreadable =
+            observation.remarks.iter().flat_map(|it| &it.clients.unreadable_answers);
         if let Some((_, text)) = unreadable.find(|it| history.operations[it.0].is_probe()) {
             return Verdict::Unknown(format!("the final drain could not read a response: {text}"));
         }
-        let began = observation.remarks.and_then(|it| it.quiesced_at).unwrap_or_default();
+        let began = observation.remarks.and_then(|it| it.ending.quiesced_at).unwrap_or_default();
         let stall = observation.stall_before(violation.at, violation.at.since(began));
         stall.map_or(found, Verdict::Unknown)
     }

@@ -30,7 +30,7 @@ pub(crate) fn quoted_exchanges<N: Node>(context: &FailureContext<'_, N>) -> Vec<
     for place in quoted_operations(context) {
         let operation = context.operation(place);
         let client = operation.request.client;
-        let own = remarks.exchanges.iter().filter(|(of, _)| *of == place);
+        let own = remarks.clients.exchanges.iter().filter(|(of, _)| *of == place);
         let first = quoted.len();
         quoted.extend(own.map(|(_, exchange)| {
             let sent = printable(&exchange.sent);
@@ -60,7 +60,7 @@ pub(crate) fn quoted_exchanges<N: Node>(context: &FailureContext<'_, N>) -> Vec<
 }
 
 fn error_of<'a, N: Node>(context: &FailureContext<'a, N>, place: usize) -> Option<&'a str> {
-    let mut errors = context.trace.remarks.errors.iter();
+    let mut errors = context.trace.remarks.clients.errors.iter();
     errors.rfind(|(of, _)| *of == place).map(|(_, error)| error.as_str())
 }
 

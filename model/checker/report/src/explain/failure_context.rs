@@ -375,7 +375,7 @@ impl<'a, N: Node> FailureContext<'a, N> {
     pub(crate) fn failing_nodes(&self) -> BTreeSet<NodeId> {
         let (violation, named) =
             (&self.counterexample.violation, &self.counterexample.schedule.claim.named_nodes);
-        let calls = self.trace.remarks.traffic.calls.iter();
+        let calls = self.trace.remarks.processes.traffic.calls.iter();
         let of_test =
             calls.filter(|call| call.test.is_some() && call.request.sent.time <= violation.at);
         // A message of a server has the tests as its receiver, and their machine follows the nodes.
@@ -388,7 +388,7 @@ impl<'a, N: Node> FailureContext<'a, N> {
         let mut nodes = self.involved_nodes();
         if let Some(role) = last.filter(|_| may_be_hang(&violation.failure)).and_then(role_of) {
             // A missed claim names all healthy nodes.
-            nodes.retain(|_| self.trace.remarks.missed_claim.is_none());
+            nodes.retain(|_| self.trace.remarks.ending.missed_claim.is_none());
             nodes.extend(self.nodes().into_iter().filter(|node| role_of(*node) == Some(role)));
         }
         nodes

@@ -84,7 +84,7 @@ pub(crate) fn node_name<N: Node>(
 
 /// The requests of tests and their responses, which pass no link between nodes.
 pub(crate) fn test_messages<N: Node>(nodes: u32, trace: &Trace<N>) -> Vec<EventRecord> {
-    let calls = trace.remarks.traffic.calls.iter().filter(|call| call.test.is_some());
+    let calls = trace.remarks.processes.traffic.calls.iter().filter(|call| call.test.is_some());
     let events = calls.flat_map(schism_recording::traffic::Call::legs).map(|([from, to], leg)| {
         let text = leg.content.text.clone();
         let (node, kind) = match leg.is_lost() {
@@ -131,7 +131,8 @@ pub fn node_logs(remarks: &schism_recording::trace::Remarks) -> String {
     let mut text = String::new();
     for (node, output) in &remarks.logs {
         text.push_str(&format!("\nOutput of {node}:\n"));
-        let mut times = remarks.output_times.get(node).into_iter().flat_map(|it| &it.lines);
+        let mut times =
+            remarks.processes.output_times.get(node).into_iter().flat_map(|it| &it.lines);
         for line in output.lines() {
             let time = times.next().filter(|_| !line.is_empty());
             let time = time.map(|time| format!("{:>10}", format_signed(*time))).unwrap_or_default();

@@ -15,7 +15,7 @@ const TEXT_MAX: usize = 160;
 pub(crate) fn describe_message_chain<N: Node>(context: &FailureContext<'_, N>) -> Vec<String> {
     let remarks = &context.trace.remarks;
     // The packets of programs say little, and they have a sequence diagram.
-    let has_kernel = remarks.programs.is_some() || !remarks.output_times.is_empty();
+    let has_kernel = remarks.programs.is_some() || !remarks.processes.output_times.is_empty();
     let Some((node, order)) = context.broken_event.filter(|_| !has_kernel) else {
         return Vec::new();
     };

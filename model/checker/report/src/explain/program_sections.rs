@@ -171,14 +171,15 @@ pub(super) fn add_waiting_threads<N: Node>(report: &mut Report, context: &Failur
     }
     let failing = context.failing_nodes();
     let owes_response = |node: NodeId| {
-        let last = remarks.traffic.calls.iter().rfind(|call| call.server == node);
+        let last = remarks.processes.traffic.calls.iter().rfind(|call| call.server == node);
         last.is_some_and(|call| {
             call.expects_response()
                 && call.response.is_none()
-                && call.request.arrived > remarks.life_changes.last().map(|change| change.at)
+                && call.request.arrived
+                    > remarks.processes.life_changes.last().map(|change| change.at)
         })
     };
-    for (node, text) in &remarks.waiting_threads {
+    for (node, text) in &remarks.ending.waiting_threads {
         if !context.is_dependency(*node, &failing) || owes_response(*node) {
             let name = node_name(&context.counterexample.schedule, context.trace, *node);
             report.add_labelled(ReportTopic::Waiting, &format!("{name}: {text}"), usize::MAX);

@@ -31,7 +31,7 @@ pub(crate) fn select_events<N: Node>(
     add_action_notes(context, &mut rows);
     add_unsent_requests(context, &mut rows);
     add_loads(context, &mut rows);
-    let notes = context.trace.remarks.availability_notes.iter().cloned();
+    let notes = context.trace.remarks.ending.availability_notes.iter().cloned();
     rows.extend(notes.map(|(at, text)| TimelineRow::across(at, RowPriority::Essential, text)));
     add_operations(context, &mut rows);
     add_node_changes(context, &mut rows);
@@ -223,7 +223,7 @@ fn answer_texts<N: Node>(context: &FailureContext<'_, N>, place: usize) -> (Stri
             (format!("{client} {verb}{text}"), format!("answers {text}"))
         }
         Outcome::Ok(_) => (format!("{client} ✓ {reads}{text}"), format!("answers {text}")),
-        Outcome::Refused if context.trace.remarks.errors.iter().any(is_unsent) => {
+        Outcome::Refused if context.trace.remarks.clients.errors.iter().any(is_unsent) => {
             (format!("{client} ✗ {NOT_SENT}"), NOT_SENT.to_owned())
         }
         Outcome::Refused if context.reached_down_node(place) => {

@@ -87,7 +87,7 @@ impl Sequence {
     /// `None` if no call seems to belong to the failure.
     pub(crate) fn of<N: Node>(context: &FailureContext<'_, N>) -> Option<Sequence> {
         let (traffic, violation) =
-            (&context.trace.remarks.traffic, &context.counterexample.violation);
+            (&context.trace.remarks.processes.traffic, &context.counterexample.violation);
         let calls = calls_until_failure(context);
         let output = violation.explanation.split_once('\n').map_or("", |(_, output)| output);
         let blames_test =
@@ -145,7 +145,7 @@ impl Sequence {
 
 /// The calls that began until the failure.
 fn calls_until_failure<'a, N: Node>(context: &FailureContext<'a, N>) -> &'a [Call] {
-    let calls = &context.trace.remarks.traffic.calls;
+    let calls = &context.trace.remarks.processes.traffic.calls;
     &calls[..calls.partition_point(|it| it.request.sent.time <= context.failure_time())]
 }
 

@@ -11,7 +11,7 @@ pub(super) fn describe_split_write<N: Node>(context: &FailureContext<'_, N>) -> 
     if confidence.moved_failures * 4 >= confidence.moved_runs * 3 {
         return None;
     }
-    let mut writes = context.trace.remarks.split_writes.iter();
+    let mut writes = context.trace.remarks.processes.split_writes.iter();
     let SplitWrite { at, link, first_part, length } =
         writes.rfind(|write| write.at <= context.failure_time())?;
     let [from, to] = link.map(|end| end.map_or_else(|| "a client".to_owned(), |id| id.to_string()));

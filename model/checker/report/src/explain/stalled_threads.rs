@@ -15,8 +15,13 @@ const NAMES_MAX: usize = 3;
 
 /// A paragraph for each stall before the failure. Of many, those that the failure's operations overtook come first.
 pub(crate) fn describe_stalls<N: Node>(context: &FailureContext<'_, N>) -> Vec<String> {
-    let delays =
-        context.trace.remarks.thread_delays.iter().filter(|it| it.at <= context.failure_time());
+    let delays = context
+        .trace
+        .remarks
+        .processes
+        .thread_delays
+        .iter()
+        .filter(|it| it.at <= context.failure_time());
     let mut delays: Vec<_> =
         delays.map(|delay| (delay, overtaking_operations(context, delay))).collect();
     delays.sort_by_key(|(delay, operations)| {

@@ -124,7 +124,8 @@ pub(super) fn describe_stuck_log<N: Node>(
     context: &FailureContext<'_, N>,
 ) -> Vec<(&'static str, String)> {
     let (remarks, end) = (&context.trace.remarks, context.failure_time());
-    let healed = remarks.missed_claim.as_ref().map(|it| it.healed_at).or(remarks.quiesced_at);
+    let healed =
+        remarks.ending.missed_claim.as_ref().map(|it| it.healed_at).or(remarks.ending.quiesced_at);
     let Some(healed) = healed else { return Vec::new() };
     // In the first half, the nodes restart and catch up.
     let (start, mut period) = (healed + end.since(healed) / 2, Period::default());

@@ -5,12 +5,11 @@ use schism_core::quote;
 use std::fmt;
 
 /// A command for a POSIX shell.
-#[derive(Clone, Default, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SuggestedCommand {
     /// The shell words before the subcommand, such as `cargo run --`.
     program: String,
-    /// `None` for a command of the user's in which no subcommand was recognised.
-    subcommand: Option<&'static str>,
+    subcommand: &'static str,
     /// Shell words, which are quoted already.
     arguments: Vec<String>,
 }
@@ -19,22 +18,7 @@ impl SuggestedCommand {
     /// `program` must be quoted for a shell.
     #[must_use]
     pub fn new(program: &str, subcommand: &'static str) -> SuggestedCommand {
-        let (program, subcommand) = (program.to_owned(), Some(subcommand));
-        SuggestedCommand { program, subcommand, arguments: Vec::new() }
-    }
-
-    /// Reads the `replay` command that a user has given as a string. The result prints as the same string.
-    #[must_use]
-    pub fn parse_replay(text: &str) -> SuggestedCommand {
-        let words = Vec::from_iter(text.split(' '));
-        let is_subcommand = |at: &usize| words[*at] == "replay" && words[at - 1] != "--target";
-        match (1..words.len()).rfind(is_subcommand) {
-            Some(at) => SuggestedCommand {
-                arguments: words[at + 1..].iter().map(|word| (*word).to_owned()).collect(),
-                ..SuggestedCommand::new(&words[..at].join(" "), "replay")
-            },
-            None => SuggestedCommand { program: text.to_owned(), ..SuggestedCommand::default() },
-        }
+        SuggestedCommand { program: program.to_owned(), subcommand, arguments: Vec::new() }
     }
 
     /// Appends arguments, and quotes them.
@@ -52,13 +36,12 @@ impl SuggestedCommand {
         self
     }
 
-    /// The command with another subcommand, and with `flags` before its arguments. `None` if it has no subcommand.
+    /// The command with another subcommand, and with `flags` before its arguments.
     #[must_use]
-    pub fn for_subcommand(&self, subcommand: &'static str, flags: &[&str]) -> Option<Self> {
-        self.subcommand?;
+    pub fn for_subcommand(&self, subcommand: &'static str, flags: &[&str]) -> Self {
         let mut other = SuggestedCommand::new(&self.program, subcommand).with_arguments(flags);
         other.arguments.extend_from_slice(&self.arguments);
-        Some(other)
+        other
     }
 
     /// The quoted arguments after the first use of an option; `None` if the command lacks the option.
@@ -77,10 +60,8 @@ impl SuggestedCommand {
 
 impl fmt::Display for SuggestedCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.program)?;
-        let mut words =
-            self.subcommand.into_iter().chain(self.arguments.iter().map(String::as_str));
-        words.try_for_each(|word| write!(f, " {word}"))
+        write!(f, "{} {}", self.program, self.subcommand)?;
+        self.arguments.iter().try_for_each(|word| write!(f, " {word}"))
     }
 }
 
@@ -89,21 +70,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_of_the_user_keeps_its_text_and_changes_only_its_subcommand() {
-        for (text, shrink) in [
-            ("schism replay", Some("schism shrink --refresh")),
-            ("'/my replay dir/x' replay", Some("'/my replay dir/x' shrink --refresh")),
-            (
-                "cargo run --bin replay -- replay --target replay",
-                Some("cargo run --bin replay -- shrink --refresh --target replay"),
-            ),
-            ("./again.sh  --fast", None),
-            ("", None),
-        ] {
-            let command = SuggestedCommand::parse_replay(text);
-            assert_eq!(command.to_string(), text);
-            let derived = command.for_subcommand("shrink", &["--refresh"]);
-            assert_eq!(derived.map(|it| it.to_string()).as_deref(), shrink);
-        }
+    fn another_subcommand_keeps_the_program_and_the_arguments() {
+        let replay = SuggestedCommand::new("cargo run --bin replay --", "replay")
+            .with_arguments(["--target", "my replay"]);
+        assert_eq!(
+            replay.for_subcommand("shrink", &["--refresh"]).to_string(),
+            "cargo run --bin replay -- shrink --refresh --target 'my replay'"
+        );
     }
 }

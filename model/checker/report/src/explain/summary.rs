@@ -56,7 +56,7 @@ pub fn pass_entries(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[Strin
         reached_conditions(tally),
         &tally.never_reached().map(str::to_owned).collect::<Vec<_>>(),
     );
-    let kinds = FaultKind::ALL.into_iter().zip(tally.faults);
+    let kinds = FaultKind::ALL.into_iter().zip(tally.injected.faults);
     let effective = kinds.filter(|(kind, n)| claim.includes(*kind) && *n > 0);
     let effective = effective
         .map(|(kind, n)| format!("{} {}", word_of(kind, claim), format_number(n)))
@@ -130,10 +130,10 @@ fn add_reruns(report: &mut Report, tally: &Tally) {
         );
         report.add_labelled(ReportTopic::Continuation, &text, 2);
     }
-    if tally.passing_saved_failures > 0 {
+    if tally.saved.passing_saved_failures > 0 {
         let text = format!(
             "{} ran first and passed",
-            format_count(tally.passing_saved_failures, "saved failure")
+            format_count(tally.saved.passing_saved_failures, "saved failure")
         );
         report.add_labelled(Other("saved"), &text, 2);
     }
@@ -219,7 +219,7 @@ fn add_gaps(
     printed: &[String],
     is_wanted: impl Fn(Topic) -> bool,
 ) {
-    let (account, reach) = (tally.account(), tally.fault_reach);
+    let (account, reach) = (tally.account(), tally.injected.fault_reach);
     let mut notes = Vec::new();
     if reach.hit_cluster && account.recoveries().is_some() && availability_checks(account).is_none()
     {
@@ -389,7 +389,7 @@ fn facts_of_file(
 }
 
 fn longest_fault(tally: &Tally) -> String {
-    let longest = tally.fault_reach.longest;
+    let longest = tally.injected.fault_reach.longest;
     if longest.is_zero() || tally.paths.is_some() {
         return String::new();
     }
@@ -471,13 +471,13 @@ fn add_counts(report: &mut Report, topic: ReportTopic, mut parts: Vec<String>, m
 }
 
 fn messages(tally: &Tally) -> String {
-    if tally.sent == 0 {
+    if tally.traffic.sent == 0 {
         return String::new();
     }
-    let lost = LossCause::ALL.into_iter().zip(tally.lost).filter(|(_, n)| *n > 0);
+    let lost = LossCause::ALL.into_iter().zip(tally.traffic.lost).filter(|(_, n)| *n > 0);
     let lost: String =
         lost.map(|(cause, n)| format!(" · {} {}", format_number(n), cause.label())).collect();
-    format!("{} sent{lost}", format_number(tally.sent))
+    format!("{} sent{lost}", format_number(tally.traffic.sent))
 }
 
 fn operations(tally: &Tally) -> String {

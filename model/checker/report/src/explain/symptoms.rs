@@ -82,11 +82,11 @@ impl Symptoms {
         }
         let missed = match &*failure.property {
             AVAILABLE => {
-                Some(remarks.missed_claim.as_ref().filter(|it| it.miss.is_about_probes())?)
+                Some(remarks.ending.missed_claim.as_ref().filter(|it| it.miss.is_about_probes())?)
             }
             _ => None,
         };
-        let (activity, ended) = (&remarks.last_activity, observation.ended.time);
+        let (activity, ended) = (&remarks.ending.last_activity, observation.ended.time);
         let waited = missed.map_or(activity.healed_for, |missed| ended.since(missed.since));
         let is_healthy = |node: &NodeId| missed.is_none_or(|it| it.healthy.contains(node));
         let is_accused = |node: &NodeId| match missed.map(|missed| &missed.miss) {
@@ -108,7 +108,11 @@ impl Symptoms {
         };
         let of_command = match missed.map(|missed| &missed.miss) {
             Some(Miss::Test { last_failure, .. }) => last_failure.as_deref(),
-            _ => remarks.check_error.as_deref().filter(|_| remarks.violation.iter().any(is_this)),
+            _ => remarks
+                .ending
+                .check_error
+                .as_deref()
+                .filter(|_| remarks.violation.iter().any(is_this)),
         };
         let of_command = of_command.and_then(|text| Some((None, text.lines().last()?)));
         let errors = group_errors(errors.chain(of_command));
@@ -179,10 +183,10 @@ fn last_errors<'a, N: Node>(
     observation: &Observation<'a, N>,
     age_max: Duration,
 ) -> BTreeMap<NodeId, &'a str> {
-    let errors = observation.remarks.into_iter().flat_map(|remarks| &remarks.errors);
+    let errors = observation.remarks.into_iter().flat_map(|remarks| &remarks.clients.errors);
     let recent = errors.filter_map(|(index, text)| {
         let operation = observation.history.operations.get(*index)?;
-        let text = observation.remarks?.error_messages.get(index).unwrap_or(text);
+        let text = observation.remarks?.clients.error_messages.get(index).unwrap_or(text);
         let age = observation.ended.time.since(operation.completed.time);
         (age <= age_max).then_some((operation.node?, text.as_str()))
     });

@@ -142,11 +142,11 @@ fn a_pass_report_names_situations_that_were_never_reached() {
             ("snapshot sent".to_owned(), 0),
         ],
         repeated_cases: 50,
-        passing_saved_failures: 2,
         ..Tally::default()
     };
-    tally.faults[1] = 40_000;
-    tally.faults[4] = 21_240;
+    tally.saved.passing_saved_failures = 2;
+    tally.injected.faults[1] = 40_000;
+    tally.injected.faults[4] = 21_240;
     let claim = Nemesis::new().power_loss().partitions().pauses();
     tally.add_faults_to_account(&claim);
     let text = pass_report("store_is_linearizable", &tally, &claim, &[]);

@@ -82,10 +82,11 @@ impl SavedFailure {
         // Only builds with debug information name the function of a panic.
         let is_same_panic = saved.panic_file().is_some() && now.failure.matches_saved(saved);
         let file = self.migration();
-        let is_named = |name: &Failure, saved: &Failure| match is_of_neighbour || file.has_mask_digests {
-            true => name.is_named_by(saved),
-            false => name.may_be_named_by(saved),
-        };
+        let is_named =
+            |name: &Failure, saved: &Failure| match is_of_neighbour || file.has_mask_digests {
+                true => name.is_named_by(saved),
+                false => name.may_be_named_by(saved),
+            };
         if is_named(&now.failure, saved) || is_same_panic {
             return true;
         }

@@ -13,7 +13,7 @@ pub const FORMAT: u32 = 11;
 const FORMATS: [u32; KernelVersion::LATEST.number() as usize] = [4, 5, 6, 7, 8, 9, FORMAT];
 
 /// Clauses that had another name when earlier failures were saved, each with its name now.
-const RENAMED_CLAUSES: [(&str, &str); 14] = [
+pub(super) const RENAMED_CLAUSES: [(&str, &str); 14] = [
     ("the healthy nodes stop taking writes", "the healthy nodes take no writes"),
     ("a write waits though nothing is in its way", "a healthy leader does not answer a write"),
     ("no progress after the calm", "no progress after the faults ended"),

@@ -79,7 +79,7 @@ fn an_earlier_name_of_a_clause_means_the_same_clause() {
     let failure = saved.failure.expect("the file says how it fails");
     assert_eq!(failure.clause, Clause::DownStaysDown.name());
     // Membership clauses are the last entries of the table, and all of them exist.
-    for (_, now) in &RENAMED_CLAUSES[7..] {
+    for (_, now) in &migrate::RENAMED_CLAUSES[7..] {
         assert!(Clause::ALL.iter().any(|clause| clause.name() == *now), "{now}");
     }
 }

@@ -117,9 +117,9 @@ pub(super) fn remove_settings<Op: Clone>(
     _: &PassContext,
     cursor: &mut Cursor,
 ) -> Offer<Op> {
-    let Some(index) = cursor.next_below(best.settings().len()) else { return Offer::Done };
+    let Some(index) = cursor.next_below(best.header.settings.len()) else { return Offer::Done };
     let mut schedule = best.clone();
-    schedule.claim.settings.remove(index);
+    schedule.header.settings.remove(index);
     Offer::Try(schedule)
 }
 

@@ -145,10 +145,10 @@ pub(super) fn remove_idle_time<Op: Clone>(
     _: &PassContext,
     cursor: &mut Cursor,
 ) -> Offer<Op> {
-    if best.idle().is_none() || cursor.next_below(1).is_none() {
+    if best.header.idle.is_none() || cursor.next_below(1).is_none() {
         return Offer::Done;
     }
     let mut schedule = best.clone();
-    schedule.set_idle(None);
+    schedule.header.idle = None;
     Offer::Try(schedule)
 }

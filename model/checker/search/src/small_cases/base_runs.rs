@@ -516,7 +516,7 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
             return;
         };
         if let Some(settings) = settings {
-            long.header.insert(self.cluster.header.clone()).set_settings(settings.clone());
+            long.header.insert(self.cluster.header.clone()).header.settings = settings.clone();
         }
         let lengths = &self.cluster.lengths;
         let linger = if settings.is_some() { self.idle_time() } else { lengths.rest };

@@ -129,7 +129,7 @@ impl<Op: Clone + PartialEq + Display> Discoveries<Op> {
             let has_run = |it: &StepRecord| it.ran_at.is_some_and(|at| at.time < point.seen.at);
             let mut header =
                 case.schedule.filter_steps(&Vec::from_iter(records.iter().map(has_run)));
-            header.set_idle(None);
+            header.header.idle = None;
             let base = Arc::new(Base {
                 steps: std::mem::take(&mut header.steps),
                 header: Some(header),

@@ -111,7 +111,7 @@ impl<N: Node> Phase<'_, '_, N> {
     }
 
     fn keys(&self) -> Vec<Key<Op<N>>> {
-        let (simulator, harness) = (&*self.simulator, self.simulator.harness);
+        let (simulator, harness) = (&*self.simulator, self.simulator.environment.harness);
         let mut draws = Seed(simulator.plan.key(self.step)).draws();
         let sample = |unique| match harness {
             Some(harness) => harness.load_op(NODE_CLIENTS, &mut draws, unique),
@@ -251,7 +251,11 @@ impl<N: Node> Phase<'_, '_, N> {
         let is_ok = |request: &&usize| {
             let operation = &operations[**request];
             matches!(operation.outcome, Outcome::Ok(_))
-                && !self.simulator.harness.is_some_and(|it| it.is_declined_probe(operation))
+                && !self
+                    .simulator
+                    .environment
+                    .harness
+                    .is_some_and(|it| it.is_declined_probe(operation))
         };
         if let Some(&request) = attempts.requests.iter().find(is_ok) {
             (attempts.has_succeeded, attempts.server) = (true, operations[request].node);
@@ -263,16 +267,16 @@ impl<N: Node> Phase<'_, '_, N> {
     fn attempt(&mut self, probe: &Probe<Op<N>>, attempts: &mut Attempts) {
         self.restart_healthy_nodes();
         self.simulator.order += 1;
-        self.simulator.load_requests += 1;
-        let unique = FIRST_VALUE + self.simulator.load_requests;
+        self.simulator.clients.load_requests += 1;
+        let unique = FIRST_VALUE + self.simulator.clients.load_requests;
         let key = Seed(self.simulator.plan.key(self.step)).fork(unique);
         let servers = self.only_server.map_or_else(|| self.servers(), |node| vec![node]);
-        let harness = self.simulator.harness;
+        let harness = self.simulator.environment.harness;
         let server = match harness.is_some_and(Harness::asks_only_leader) {
             true => self.leader_among(&servers).map(|(node, _)| node),
             false => servers.get(self.turn % servers.len().max(1)).copied(),
         };
-        if let (Probe::Test(name), Some(operator)) = (probe, self.simulator.operator) {
+        if let (Probe::Test(name), Some(operator)) = (probe, self.simulator.environment.operator) {
             attempts.test_runs += u64::from(operator.run_test(self.step, name, key).is_ok());
         } else if let Some(node) = server {
             let of_key = match probe {
@@ -296,7 +300,7 @@ impl<N: Node> Phase<'_, '_, N> {
     }
 
     fn write_again(&self, op: &Op<N>, unique: u64) -> Vec<Op<N>> {
-        let harness = self.simulator.harness;
+        let harness = self.simulator.environment.harness;
         harness.map_or_else(|| N::Spec::write_again(op, unique), |it| it.probe_key(op, unique))
     }
 

@@ -228,7 +228,7 @@ impl CommitProgress {
     /// Records the warning, and whether the facts could have shown a stuck follower.
     pub(crate) fn add_findings(self, remarks: &mut Remarks) {
         let is_checked = self.logs.iter().any(Log::shows_lag) && !self.has_hidden_voter;
-        remarks.checked_warnings.extend(is_checked.then_some(WarningKind::StuckFollower));
+        remarks.symptoms.checked_warnings.extend(is_checked.then_some(WarningKind::StuckFollower));
         remarks.warnings.extend(self.warning);
     }
 }

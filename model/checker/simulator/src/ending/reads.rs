@@ -396,7 +396,8 @@ fn lack_of_service<N: Node>(cluster: Cluster<'_, N>, read: &FinalRead<N>, now: T
     );
     let mut operations = Vec::new();
     for (node, attempt) in read.round.iter().filter(|(node, _)| nodes.contains(node)) {
-        let error = cluster.record_so_far().remarks.errors.iter().rfind(|(it, _)| it == attempt);
+        let error =
+            cluster.record_so_far().remarks.clients.errors.iter().rfind(|(it, _)| it == attempt);
         text.extend(error.map(|(_, error)| format!(" The last error at {node}: {error}.")));
         operations.push(*attempt);
     }

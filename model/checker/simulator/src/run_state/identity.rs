@@ -34,14 +34,15 @@ pub(crate) struct StateTracker {
 impl<N: Node> Simulator<'_, N> {
     pub(crate) fn state_identity(&self) -> u64 {
         let mut hasher = hasher();
-        (self.now, self.manual, self.quiesce.is_some(), self.end.is_some()).hash(&mut hasher);
+        (self.now, self.mode.manual, self.phase.quiesce.is_some(), self.end.is_some())
+            .hash(&mut hasher);
         for index in 0..self.processes.len() {
             self.node_identity(index).hash(&mut hasher);
         }
         self.pending_identity().hash(&mut hasher);
         self.network_identity().hash(&mut hasher);
         self.history_identity().hash(&mut hasher);
-        if self.noise.is_some() || self.network.has_random_loss() {
+        if self.transport.noise.is_some() || self.transport.network.has_random_loss() {
             // Random noise and lossy links decide by the key of each message, so the keys are part
             // of the state.
             let mut keys: Vec<u64> =
@@ -56,7 +57,11 @@ impl<N: Node> Simulator<'_, N> {
     fn node_identity(&self, index: usize) -> u64 {
         let mut hasher = hasher();
         let process = &self.processes[index];
-        self.state_tracker.as_ref().map(|tracker| tracker.input_digests[index]).hash(&mut hasher);
+        self.mode
+            .state_tracker
+            .as_ref()
+            .map(|tracker| tracker.input_digests[index])
+            .hash(&mut hasher);
         let busy = process.blocked_until.map(|until| self.time_until(until));
         (process.io.incarnation, process.is_down(), process.paused, busy).hash(&mut hasher);
         let clock = process.clock.reading_at(self.now).0;
@@ -164,7 +169,7 @@ impl<N: Node> Simulator<'_, N> {
             |message: &MessageInTransit<N>| self.identity_of(message.key),
             |step| self.plan.key(step),
         );
-        self.network.hash_into(&mut hasher, self.now, identity, key);
+        self.transport.network.hash_into(&mut hasher, self.now, identity, key);
         hasher.finish()
     }
 
@@ -182,7 +187,7 @@ impl<N: Node> Simulator<'_, N> {
             let contents = (
                 &operation.op,
                 operation.node,
-                self.requests.is_waiting(index),
+                self.clients.requests.is_waiting(index),
                 &operation.outcome,
                 operation.was_resent,
                 before,
@@ -193,7 +198,7 @@ impl<N: Node> Simulator<'_, N> {
         let request = |index: usize| all[index].request;
         hashed((
             operations,
-            self.retries.fingerprint(self.now, request, |step| self.plan.key(step)),
+            self.clients.retries.fingerprint(self.now, request, |step| self.plan.key(step)),
         ))
     }
 
@@ -206,7 +211,7 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Adds an input to the digest of a node.
     pub(crate) fn hash_input(&mut self, id: NodeId, input: impl Hash) {
-        if let Some(tracker) = &mut self.state_tracker {
+        if let Some(tracker) = &mut self.mode.state_tracker {
             let digest = &mut tracker.input_digests[id.index()];
             *digest = Seed(*digest).fork_by_hash(input).0;
         }
@@ -215,7 +220,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Adds the time to the digest, if the node read its clock during this event.
     pub(crate) fn hash_time(&mut self, id: NodeId) {
         let process = &self.processes[id.index()];
-        if self.state_tracker.is_some() && process.io.read_clock.take() {
+        if self.mode.state_tracker.is_some() && process.io.read_clock.take() {
             let now = process.io.now;
             self.hash_input(id, now);
         }
@@ -241,7 +246,7 @@ impl<N: Node> Simulator<'_, N> {
         let process = &self.processes[id.index()];
         let (is_disk_empty, incarnation) =
             (process.io.stored_files.is_empty(), process.io.incarnation);
-        if let Some(tracker) = &mut self.state_tracker
+        if let Some(tracker) = &mut self.mode.state_tracker
             && is_disk_empty
         {
             tracker.input_digests[id.index()] = Seed(u64::from(id.0)).fork(0xd15c).0;
@@ -251,13 +256,14 @@ impl<N: Node> Simulator<'_, N> {
 
     /// The identity of the event with this key.
     pub(crate) fn identity_of(&self, key: u64) -> u64 {
-        let known = self.state_tracker.as_ref().and_then(|tracker| tracker.identities.get(&key));
+        let known =
+            self.mode.state_tracker.as_ref().and_then(|tracker| tracker.identities.get(&key));
         known.copied().unwrap_or(key)
     }
 
     /// Stores the identity of a message or timer.
     pub(crate) fn set_identity(&mut self, key: u64, source: impl Hash) {
-        if let Some(tracker) = &mut self.state_tracker {
+        if let Some(tracker) = &mut self.mode.state_tracker {
             tracker.identities.insert(key, Seed(0x0519).fork_by_hash(source).0);
         }
     }
@@ -265,7 +271,8 @@ impl<N: Node> Simulator<'_, N> {
     /// Stores the identity of a message that a node caused. It includes the current state of that
     /// node.
     pub(crate) fn set_identity_from(&mut self, key: u64, id: NodeId, source: impl Hash) {
-        let digest = self.state_tracker.as_ref().map(|tracker| tracker.input_digests[id.index()]);
+        let digest =
+            self.mode.state_tracker.as_ref().map(|tracker| tracker.input_digests[id.index()]);
         if let Some(digest) = digest {
             self.set_identity(key, (digest, source));
         }

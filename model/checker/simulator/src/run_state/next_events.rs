@@ -100,8 +100,8 @@ impl<N: Node> Simulator<'_, N> {
                     || !process.timers.iter().any(|armed| armed.id == id && armed.due == due)
             }
             QueuedEvent::ClientTimeout { operation } => {
-                !self.requests.is_waiting(operation)
-                    || self.retries.awaits_retry(operation, self.now)
+                !self.clients.requests.is_waiting(operation)
+                    || self.clients.retries.awaits_retry(operation, self.now)
             }
             QueuedEvent::Synced { node, incarnation, .. } => {
                 self.processes[node.index()].io.incarnation != incarnation
@@ -116,7 +116,8 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Whether a deferred action is obsolete, because its fault has already ended.
     fn is_action_obsolete(&self, action: DeferredAction) -> bool {
-        let is_active = |step| self.network.link_faults.iter().any(|state| state.step == step);
+        let is_active =
+            |step| self.transport.network.link_faults.iter().any(|state| state.step == step);
         match action {
             DeferredAction::EndMachineFault { node, step } => {
                 !self.processes[node.index()].active_fault_steps().contains(&step)
@@ -127,7 +128,7 @@ impl<N: Node> Simulator<'_, N> {
             DeferredAction::EndLinkFault { step } | DeferredAction::SendQueued { step } => {
                 !is_active(step)
             }
-            DeferredAction::Flap { step, .. } => !self.network.links.is_flapping(step),
+            DeferredAction::Flap { step, .. } => !self.transport.network.links.is_flapping(step),
             _ => false,
         }
     }
@@ -263,8 +264,8 @@ impl<N: Node> Simulator<'_, N> {
                 _ => {}
             }
         }
-        for client in self.requests.clients() {
-            if let Some(operation) = self.requests.waiting_operations(client).next() {
+        for client in self.clients.requests.clients() {
+            if let Some(operation) = self.clients.requests.waiting_operations(client).next() {
                 let op = &self.trace.history.operations[operation].op;
                 let description = format!("{client} gives up on {op}");
                 choices.push(ManualChoice { step: ManualStep::GiveUp { client }, description });
@@ -296,7 +297,7 @@ impl<N: Node> Simulator<'_, N> {
             let step = ManualStep::Deliver { nth, from: endpoint(ends.0), to: endpoint(ends.1) };
             return offer(step, "");
         };
-        if self.network.links.is_cut(from, to) {
+        if self.transport.network.links.is_cut(from, to) {
             // The link is cut, so the message cannot be delivered.
             return;
         }
@@ -314,7 +315,7 @@ impl<N: Node> Simulator<'_, N> {
         let mut all = Vec::new();
         for (_, _, event) in self.queue.waiting() {
             if let QueuedEvent::Deliver(message) = event
-                && self.network.links.is_cut(message.from, message.to)
+                && self.transport.network.links.is_cut(message.from, message.to)
                 && let Some(description) = self.describe_event(event)
             {
                 all.push(format!("{description}, stopped by a cut"));

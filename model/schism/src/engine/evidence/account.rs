@@ -62,8 +62,12 @@ pub(super) fn needs_of_run(trace: &Trace<AnyNode>) -> Option<Needs> {
 pub(crate) fn count_run(trace: &Trace<AnyNode>, account: &mut Account) {
     let remarks = &trace.remarks;
     account.merge(&remarks.account);
-    remarks.restarts.iter().for_each(|name| account.add(Topic::Restart, name, &Entry::once(true)));
-    for (index, error) in &remarks.errors {
+    remarks
+        .processes
+        .restarts
+        .iter()
+        .for_each(|name| account.add(Topic::Restart, name, &Entry::once(true)));
+    for (index, error) in &remarks.clients.errors {
         let is_of_client = trace.history.operations.get(*index).is_some_and(|it| !it.is_probe());
         let was_sent = error != Account::NODE_DOWN && !error.starts_with(NOT_SENT);
         if is_of_client && was_sent || error.starts_with(Account::CLIENT_ENDED) {
@@ -76,7 +80,7 @@ pub(crate) fn count_run(trace: &Trace<AnyNode>, account: &mut Account) {
         let find = |texts: &[(usize, String)]| {
             texts.iter().find(|(other, _)| *other == index).map(|(_, text)| text.clone())
         };
-        let counts = match (&operation.outcome, find(&remarks.unreadable_answers)) {
+        let counts = match (&operation.outcome, find(&remarks.clients.unreadable_answers)) {
             // A lock that never has a holder shows nothing.
             (Outcome::Ok(answer), _)
                 if kind_of(&operation.op, &mut buffer) == "acquire"
@@ -89,12 +93,14 @@ pub(crate) fn count_run(trace: &Trace<AnyNode>, account: &mut Account) {
             _ if operation.is_probe() => continue,
             // An operation that always lacks its earlier answer is a mistake in the target file.
             (Outcome::Refused, _) => {
-                match find(&remarks.errors).filter(|it| it.starts_with(NOT_SENT)) {
+                match find(&remarks.clients.errors).filter(|it| it.starts_with(NOT_SENT)) {
                     None => Entry { skipped: 1, ..Entry::once(false) },
                     note => Entry { note, ..Entry::once(false) },
                 }
             }
-            (Outcome::Unknown, _) => Entry { note: find(&remarks.errors), ..Entry::once(false) },
+            (Outcome::Unknown, _) => {
+                Entry { note: find(&remarks.clients.errors), ..Entry::once(false) }
+            }
         };
         let mut kind = kind_of(&operation.op, &mut buffer);
         if !account.of(Topic::Operation).any(|(known, _)| known == kind) {
@@ -146,7 +152,7 @@ fn count_recovery(trace: &Trace<AnyNode>, account: &mut Account) {
     let mut probes = trace.history.operations.iter().filter(|it| it.is_probe()).peekable();
     let has_tests = trace.remarks.account.of(Topic::Command).next().is_some();
     let first_probe = probes.peek().map(|probe| probe.invoked.time);
-    let began = trace.remarks.quiesced_at.filter(|_| !has_tests).or(first_probe);
+    let began = trace.remarks.ending.quiesced_at.filter(|_| !has_tests).or(first_probe);
     let served = probes.find(|it| {
         matches!(it.outcome, Outcome::Ok(_))
             && !<schism_search::any_node::AnySpec as schism_history::Spec>::is_read(&it.op)
@@ -236,15 +242,20 @@ pub(crate) fn add_to_account(
     }
     let is_decided = !matches!(verdict, RunVerdict::Unknown(_));
     for (name, values) in program_traits(subject).into_iter().flat_map(|it| it.settings) {
-        let chosen = schedule.settings().iter().find(|(other, _)| *other == name);
+        let chosen = schedule.header.settings.iter().find(|(other, _)| *other == name);
         if let Some(value) = chosen.map(|(_, value)| value).or(values.first()) {
             account.add(Topic::Setting, &format!("{name}={value}"), &Entry::once(is_decided));
         }
     }
     count_properties(subject, (trace, schedule.nodes), is_decided, account);
-    account.merge(&subject.unchecked);
+    account.merge(&subject.promises.unchecked);
     let needs = count_facts(trace, subject.skipped_clauses(), account);
-    count_warnings(subject.warning_levels, &trace.remarks, &|| schedule.to_string(), account);
+    count_warnings(
+        subject.promises.warning_levels,
+        &trace.remarks,
+        &|| schedule.to_string(),
+        account,
+    );
     count_detection(subject, trace, needs, account);
     // Each trial starts the judge several times.
     if number == 0 || number.is_power_of_two() {
@@ -306,12 +317,12 @@ pub(crate) fn account_of_run(
     nodes: u32,
 ) -> Account {
     let mut account = run_account(trace);
-    count_warnings(subject.warning_levels, &trace.remarks, &String::new, &mut account);
-    leave_out_unchecked_warnings(subject.warning_levels, &mut account);
+    count_warnings(subject.promises.warning_levels, &trace.remarks, &String::new, &mut account);
+    leave_out_unchecked_warnings(subject.promises.warning_levels, &mut account);
     if !trace.remarks.fact_lines.is_empty() {
         count_facts(trace, subject.skipped_clauses(), &mut account);
     }
-    account.merge(&subject.unchecked);
+    account.merge(&subject.promises.unchecked);
     count_membership(subject, trace, &mut account);
     count_detection(subject, trace, needs_of_run(trace), &mut account);
     try_judge(subject, trace, nodes, &mut account);
@@ -386,8 +397,10 @@ pub(crate) fn skip_late_faults(engine: &Engine, tally: &mut Tally) {
         None if tally.effective_faults() > 0 || *subject.shape.faults.end() == 0 => return,
         None => subject.shape.claim.kinds().collect(),
     };
-    for kind in
-        kinds.into_iter().filter(|kind| tally.faults[*kind as usize] == 0).collect::<Vec<_>>()
+    for kind in kinds
+        .into_iter()
+        .filter(|kind| tally.injected.faults[*kind as usize] == 0)
+        .collect::<Vec<_>>()
     {
         tally.account_mut().add(
             Topic::Fault,
@@ -404,7 +417,7 @@ pub(crate) fn close_account(
     failures: &[DistinctFailure],
 ) {
     add_known_failures(failures, tally.account_mut());
-    leave_out_unchecked_warnings(subject.warning_levels, tally.account_mut());
+    leave_out_unchecked_warnings(subject.promises.warning_levels, tally.account_mut());
     // On the paths of a model, the model chooses the faults.
     if tally.paths.is_some() {
         tally.account_mut().remove(Topic::Fault);
@@ -413,7 +426,7 @@ pub(crate) fn close_account(
     let claim = &subject.shape.claim;
     tally.add_faults_to_account(claim);
     let account = tally.account_mut();
-    match &subject.availability {
+    match &subject.promises.availability {
         Some(claim) if checks_availability(subject) => {
             claim
                 .checks()

@@ -28,13 +28,13 @@ pub(crate) fn doubt_version(
     schedule: &Schedule<AnyOp>,
     trace: &mut Trace<AnyNode>,
 ) -> Option<String> {
-    if schedule.claim.kernel.is_some() {
+    if schedule.header.version.is_some() {
         return None;
     }
     // Later versions wait for the followers before their probe.
     let without_wait = KernelBehaviour::ProgressRules.last_version_without();
     let has_awaited_followers =
-        trace.remarks.checked_warnings.contains(&WarningKind::StuckFollower);
+        trace.remarks.symptoms.checked_warnings.contains(&WarningKind::StuckFollower);
     let may_differ = |version: &KernelVersion| {
         depends_on_version(subject) || (has_awaited_followers && *version == without_wait)
     };
@@ -52,7 +52,7 @@ pub(crate) fn doubt_schedule(
     subject: &Subject<AnyNode>,
     schedule: &Schedule<AnyOp>,
 ) -> Option<String> {
-    if schedule.claim.kernel.is_some()
+    if schedule.header.version.is_some()
         || (subject.policy().is_external && !depends_on_version(subject))
     {
         return None;

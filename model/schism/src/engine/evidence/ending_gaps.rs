@@ -36,8 +36,8 @@ pub(super) fn count_ending_gaps(trace: &Trace<AnyNode>, account: &mut Account) {
     let all = &trace.history.operations;
     let (steps, probes) =
         all.split_at(all.iter().position(Operation::is_probe).unwrap_or(all.len()));
-    let began = probes.first().map(|it| it.invoked.time).or(trace.remarks.quiesced_at);
-    if let Some(began) = began.filter(|_| !trace.remarks.life_changes.is_empty()) {
+    let began = probes.first().map(|it| it.invoked.time).or(trace.remarks.ending.quiesced_at);
+    if let Some(began) = began.filter(|_| !trace.remarks.processes.life_changes.is_empty()) {
         // A smoke test always idles for half of the time.
         let needed = if all.is_empty() { IDLE_TIME / 2 } else { IDLE_TIME };
         count_idle_time(account, trace.ended.time.since(began) >= needed);
@@ -66,7 +66,7 @@ pub(super) fn count_ending_gaps(trace: &Trace<AnyNode>, account: &mut Account) {
             "whether a write succeeds after faults, since the `probe` got only the answer `false`";
         account.count_detection("declined probes", answer.to_string() != "false", text);
     }
-    if trace.remarks.has_uncompared_answers {
+    if trace.remarks.ending.has_uncompared_answers {
         let text = "whether the replicas agree: their final reads differ, which these operations or nodes may allow";
         account.count_detection("different replicas", false, text);
     }

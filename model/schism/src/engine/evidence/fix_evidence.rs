@@ -292,7 +292,7 @@ pub(crate) fn remaining_symptom(failure: &Failure, trace: &Trace<AnyNode>) -> Op
     if let Some(warning) = warnings.iter().find(is_in_warning) {
         return Some(format!("that still occurs, as the warning `{}`: {warning}", warning.kind));
     }
-    let has_ended = trace.remarks.end_messages.iter().any(is_saved);
+    let has_ended = trace.remarks.processes.end_messages.iter().any(is_saved);
     has_ended.then(|| "a process still ends in that way, although the run tolerates it".to_owned())
 }
 

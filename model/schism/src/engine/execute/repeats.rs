@@ -88,7 +88,7 @@ pub(crate) fn failure_rate(
     schedule: &Schedule<AnyOp>,
     failure: &Failure,
 ) -> FailureRate {
-    let replay = &settings.replay_runs;
+    let replay = &settings.invocation.replay_runs;
     if let Some(wanted) = replay.wanted {
         let rate = count_failures(
             subject,
@@ -114,7 +114,7 @@ fn count_failures(
 ) -> FailureRate {
     let mut rate = FailureRate::default();
     while rate.runs < runs {
-        settings.replay_runs.begin();
+        settings.invocation.replay_runs.begin();
         match subject.run_and_judge(schedule).1 {
             RunVerdict::Broken(violation) if violation.failure == *failure => {
                 rate.failures += 1;

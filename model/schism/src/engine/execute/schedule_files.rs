@@ -9,8 +9,8 @@ use std::path::PathBuf;
 
 /// The end of a command line that starts the same nodes; empty if the target needs none.
 pub(crate) fn node_arguments(settings: &Settings) -> String {
-    let command = settings.node_command.as_ref();
-    let options = &settings.node_options;
+    let command = settings.invocation.node_command.as_ref();
+    let options = &settings.invocation.node_options;
     command.map_or_else(String::new, |command| format!("{options} -- {command}"))
 }
 
@@ -43,7 +43,7 @@ pub(crate) fn write_schedule(
         fs::create_dir_all(&folder).and_then(|()| schism_base::result_file::write(&path, text));
     let file = schism_core::quote::shell(&path.display().to_string());
     let path = written.is_ok().then_some(path);
-    let line = match (written, &settings.command) {
+    let line = match (written, &settings.invocation.command) {
         (Err(error), _) => ("not saved", format!("{file}: {error}")),
         (Ok(()), Some(command)) => {
             ("replay", format!("{command} {file}{}", node_arguments(settings)))

@@ -135,7 +135,7 @@ fn stuck_error(
     number: u64,
     stuck: &Stuck,
 ) -> Error {
-    let (seed_option, limit_option) = match settings.command {
+    let (seed_option, limit_option) = match settings.invocation.command {
         Some(_) => ("--seed ", ""),
         None => ("PROPTEST_RNG_SEED=", "`.case_timeout(..)` or "),
     };
@@ -195,7 +195,9 @@ pub(crate) fn cancel_at_deadline(engine: &Engine) -> CancelScope {
 /// Whether the report on a failure gets no further runs.
 pub(crate) fn skips_reruns(subject: &Subject<AnyNode>, settings: &Settings) -> bool {
     subject.policy().has_costly_programs
-        && (settings.skips_reruns || settings.stop.is_requested() || campaign::is_cancelled())
+        && (settings.invocation.skips_reruns
+            || settings.stop.is_requested()
+            || campaign::is_cancelled())
 }
 
 /// Begins a series of reruns after shrinking. `purpose` follows the word "to".
@@ -250,7 +252,7 @@ impl Reruns {
         purpose: &'static str,
         (clock, time_max): (BudgetClock, Option<Duration>),
     ) -> Reruns {
-        let print = settings.rerun_output;
+        let print = settings.invocation.rerun_output;
         let real_time = Stopwatch::start();
         Reruns {
             print,

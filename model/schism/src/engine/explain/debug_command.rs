@@ -12,11 +12,11 @@ pub(super) fn debug_command(
     trace: &Trace<AnyNode>,
     violation: &Violation,
 ) -> Option<String> {
-    if trace.remarks.output_times.is_empty() {
+    if trace.remarks.processes.output_times.is_empty() {
         return None;
     }
     match (&next.reproduce, &next.rerun) {
         (Some(test), Some(_)) => Some(format!("SCHISM_GDB={} {test}", trace.suspect(violation))),
-        _ => Some(replay?.for_subcommand("inspect", &["--gdb"])?.to_string()),
+        _ => Some(replay?.for_subcommand("inspect", &["--gdb"]).to_string()),
     }
 }

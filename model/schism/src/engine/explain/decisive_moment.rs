@@ -42,7 +42,7 @@ pub(crate) fn find_decisive_moment(
         // The search takes more than 50 runs.
         || engine.is_quick
         // A continuation ends all faults, so it says nothing about progress while they last.
-        || trace.remarks.missed_claim.is_some()
+        || trace.remarks.ending.missed_claim.is_some()
         || skips_reruns(&engine.subject, &engine.settings)
     {
         return None;

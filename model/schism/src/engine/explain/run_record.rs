@@ -94,7 +94,7 @@ pub(crate) fn run_files(
 ) -> Vec<(String, String)> {
     let mut files = vec![(SCHEDULE_FILE.to_owned(), schedule)];
     files.push(("history.txt".to_owned(), explain::history_table(&trace.history)));
-    let lines = settings.format_history.and_then(|format| format(&trace.history));
+    let lines = settings.invocation.format_history.and_then(|format| format(&trace.history));
     files.extend(lines.map(|lines| ("history.jsonl".to_owned(), lines)));
     let logs = explain::logs_by_node(trace).into_iter();
     files.extend(logs.map(|(node, log)| (format!("{node}.log"), log)));
@@ -108,7 +108,7 @@ pub(crate) fn files_of_given_schedule(
     schedule: &Schedule<AnyOp>,
     trace: &Trace<AnyNode>,
 ) -> Vec<(String, String)> {
-    if !settings.has_run_folder {
+    if !settings.invocation.has_run_folder {
         return Vec::new();
     }
     run_files(settings, file_of_schedule(subject, settings, &schedule.to_string()), trace)
@@ -116,7 +116,7 @@ pub(crate) fn files_of_given_schedule(
 
 /// Returns an error if the search cannot be divided as the settings ask.
 pub(crate) fn validate_shard(subject: &Subject<AnyNode>, settings: &Settings) -> Result<(), Error> {
-    let count = settings.shard.count();
+    let count = settings.budget.shard.count();
     let cases = settings.effort.cases;
     let reason = if count == 1 {
         return Ok(());
@@ -154,16 +154,16 @@ pub(crate) fn search_record(subject: &Subject<AnyNode>, settings: &Settings) -> 
         key: hasher.finish(),
         build,
         seed,
-        shard: settings.shard,
+        shard: settings.budget.shard,
         planned_cases: settings.own_effort().limit(),
-        full_cases: settings.full_cases,
+        full_cases: settings.budget.full_cases,
         claims_faults: subject.shape.claim.kinds().next().is_some(),
     }
 }
 
 /// The line of a report that says which cases a shard has.
 pub(crate) fn shard_line(settings: &Settings) -> Option<String> {
-    let shard = Some(settings.shard).filter(|shard| shard.count() > 1)?;
+    let shard = Some(settings.budget.shard).filter(|shard| shard.count() > 1)?;
     let cases = settings.effort.limit().map_or(String::new(), |limit| {
         let range = shard.range(limit);
         let [first, last, all] = [range.start + 1, range.end, limit].map(format_number);

@@ -25,7 +25,7 @@ pub(crate) fn run_within_claim(
     recording: Recording,
 ) -> (Option<Schedule<AnyOp>>, Trace<AnyNode>, RunVerdict) {
     let subject = &engine.subject;
-    let claim = subject.availability.as_ref().filter(|_| {
+    let claim = subject.promises.availability.as_ref().filter(|_| {
         engine.policy().has_costly_programs
             && checks_availability(subject)
             && !subject.has_chosen_settle()
@@ -52,7 +52,7 @@ fn breaks_claim(trace: &Trace<AnyNode>, verdict: &RunVerdict) -> bool {
     let RunVerdict::Broken(found) = verdict else { return false };
     // A node that has restarted may still be recovering, also if its port is open.
     let is_stuck = matches!(trace.end, End::Unsettled { .. })
-        && trace.remarks.life_changes.is_empty()
+        && trace.remarks.processes.life_changes.is_empty()
         && trace.remarks.violation.is_none();
     found.failure.property == AVAILABLE || is_stuck && found.failure.property == "converges"
 }

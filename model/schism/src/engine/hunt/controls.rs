@@ -43,7 +43,7 @@ const UNSEEN_EFFECT: &str = "no check looks at the effect of earlier requests";
 /// Runs the control cases of a search without a failure, and adds their result to its account.
 pub(crate) fn run_controls(engine: &Engine, seed: Seed, tally: &mut Tally) {
     let subject = &engine.subject;
-    let level = subject.warning_levels.of(WarningKind::WeakChecks);
+    let level = subject.promises.warning_levels.of(WarningKind::WeakChecks);
     let is_suspected = level == WarningLevel::Auto && tally.account().has_effect() == Some(false);
     let is_due = level == WarningLevel::Deny || is_suspected || tally.cases >= CASES_MIN;
     if !is_due || tally.cases == 0 || tally.stopped || !fits_cases(subject) {
@@ -78,7 +78,7 @@ fn run_until_noticed(
     let mut subject = engine.subject.clone();
     subject.options.forgets_data = true;
     // A service may do anything after it has lost its files.
-    subject.warning_levels = WarningLevels::all(WarningLevel::Warn);
+    subject.promises.warning_levels = WarningLevels::all(WarningLevel::Warn);
     subject.print_phase(&engine.settings, "control", "the services forget their data");
     for number in 0..count {
         let schedule = control_schedule(engine, parts, seed, number);
@@ -162,7 +162,7 @@ fn judge_control(
     verdict: RunVerdict,
     search: &Account,
 ) -> (ControlResult, String) {
-    let has_forgotten = trace.remarks.has_forgotten_data;
+    let has_forgotten = trace.remarks.ending.has_forgotten_data;
     match verdict {
         RunVerdict::Unknown(reason) => {
             (ControlResult::Undecided, reason.lines().next().unwrap_or_default().to_owned())

@@ -91,7 +91,10 @@ pub(super) fn count_growth_trials(engine: &Engine, cases: u64) -> usize {
         **kind == WarningKind::Traffic || (kind.is_leak() && policy.has_kernel)
     };
     let has = |level| {
-        WarningKind::ALL.iter().filter(is_shown).any(|it| subject.warning_levels.of(*it) == level)
+        WarningKind::ALL
+            .iter()
+            .filter(is_shown)
+            .any(|it| subject.promises.warning_levels.of(*it) == level)
     };
     let faults = *subject.shape.faults.end() as usize;
     if cases == 0 || faults == 0 || !fits_cases(subject) || !engine.capabilities().controls_events()
@@ -101,7 +104,7 @@ pub(super) fn count_growth_trials(engine: &Engine, cases: u64) -> usize {
         usize::MAX
     } else if (has(WarningLevel::Warn) || has(WarningLevel::Auto))
         && (faults >= REPETITIONS_MIN
-            || subject.usual_sizes.faults.as_ref() == Some(&subject.shape.faults))
+            || subject.defaults.usual_sizes.faults.as_ref() == Some(&subject.shape.faults))
     {
         let each =
             if policy.has_costly_programs { PROGRAM_CASES_PER_TRIAL } else { CASES_PER_TRIAL };
@@ -113,7 +116,7 @@ pub(super) fn count_growth_trials(engine: &Engine, cases: u64) -> usize {
 
 pub(super) fn make_growth_trials(engine: &Engine, count: usize) -> GrowthTrials {
     let subject = &engine.subject;
-    let levels = subject.warning_levels;
+    let levels = subject.promises.warning_levels;
     let mut trials = GrowthTrials::default();
     let outages = with_case_source(subject, |source| RepeatedOutage::list(source, &subject.shape));
     // Denied warnings decide the verdict, so their trials get more time.
@@ -150,7 +153,7 @@ pub(super) fn make_growth_trials(engine: &Engine, count: usize) -> GrowthTrials 
             RunVerdict::Broken(found) => {
                 let is_known = subject.is_known(&found.failure);
                 trials.failing.push((Identity::of_run(&found, &trace), schedule));
-                if !is_known && !engine.settings.keeps_going {
+                if !is_known && !engine.settings.invocation.keeps_going {
                     break;
                 }
             }
@@ -180,7 +183,12 @@ fn without_drivers(first: &str, others: &[String]) -> String {
 
 fn has_compared_resources(trace: &Trace<AnyNode>) -> bool {
     let remarks = &trace.remarks;
-    remarks.checked_warnings.iter().chain(&remarks.suspected_warnings).any(|kind| kind.is_leak())
+    remarks
+        .symptoms
+        .checked_warnings
+        .iter()
+        .chain(&remarks.symptoms.suspected_warnings)
+        .any(|kind| kind.is_leak())
 }
 
 /// Returns the last run. The kinds that cannot fail are not confirmed again if `earlier` trials have found them.
@@ -190,7 +198,7 @@ fn run_until_conclusive(
     workload: Workload<'_>,
     earlier: &Account,
 ) -> Trial {
-    let is_wanted = |kind: &&WarningKind| match engine.subject.warning_levels.of(**kind) {
+    let is_wanted = |kind: &&WarningKind| match engine.subject.promises.warning_levels.of(**kind) {
         WarningLevel::Allow => false,
         WarningLevel::Warn => earlier.raised.summaries.keys().all(|(found, _)| found != *kind),
         _ => true,
@@ -201,7 +209,7 @@ fn run_until_conclusive(
         (schedule, trace, verdict)
     };
     let suspects = |(_, trace, verdict): &Trial, is_leak: bool| {
-        let mut kinds = trace.remarks.suspected_warnings.iter().filter(is_wanted);
+        let mut kinds = trace.remarks.symptoms.suspected_warnings.iter().filter(is_wanted);
         *verdict == RunVerdict::Held && kinds.any(|kind| kind.is_leak() == is_leak)
     };
     let mut last = run(SCREENING);

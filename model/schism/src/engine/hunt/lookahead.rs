@@ -25,7 +25,7 @@ impl Lookahead {
         let engine = &search.engine;
         let is_possible = engine.subject.has_own_spec()
             && engine.capabilities().repeats
-            && !engine.settings.keeps_going
+            && !engine.settings.invocation.keeps_going
             && !search.slots.is_guided;
         let is_elsewhere = |failure: &Option<u64>| failure.is_some_and(|it| position != it);
         if is_possible && self.0.get().is_none_or(is_elsewhere) {

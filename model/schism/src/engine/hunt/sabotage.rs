@@ -91,7 +91,7 @@ pub(crate) fn find_weak_check(
     results: &mut [SabotageResult],
 ) -> Option<String> {
     let subject = &engine.subject;
-    let level = subject.warning_levels.of(WarningKind::WeakChecks);
+    let level = subject.promises.warning_levels.of(WarningKind::WeakChecks);
     let is_accepted = matches!(level, WarningLevel::Allow | WarningLevel::Warn);
     let result = results.iter_mut().find(|it| it.sabotage == Sabotage::EmptyDisk)?;
     if is_accepted || subject.shape.nodes > 1 || !result.affects_claim || result.is_not_applicable()

@@ -13,7 +13,7 @@ use crate::engine::trials::small_cases::{
     small_cases,
 };
 use schism_core::fault::Fault;
-use schism_core::schedule::{Schedule, size_text};
+use schism_core::schedule::{Header, Schedule, size_text};
 use schism_history::error::Error;
 use schism_history::seed::Seed;
 use schism_recording::behaviour::Topic;
@@ -112,9 +112,9 @@ impl Search {
             unwatched.extend(corpus.drain(..).filter(|_| watch.scales.limits == Limits::default()));
         }
         let slots = Slots {
-            shard: engine.settings.shard,
+            shard: engine.settings.budget.shard,
             limit: case_limit(&engine),
-            variations: engine.settings.shard.range(corpus.len() as u64 * VARIATIONS),
+            variations: engine.settings.budget.shard.range(corpus.len() as u64 * VARIATIONS),
             has_rounds: engine.settings.corpus.is_some() && watch.is_none(),
             mix: mix_of(&engine),
             is_guided: watch.is_some(),
@@ -156,12 +156,13 @@ impl Search {
             self.learn(&mut state);
             let State { scheduler, failures, nondeterminism, guide, feedback, planned, .. } =
                 &mut *state;
-            let failing = failures.next_position().filter(|_| !self.engine.settings.keeps_going);
+            let failing =
+                failures.next_position().filter(|_| !self.engine.settings.invocation.keeps_going);
             let budget = guide.as_ref().filter(|_| self.has_default_budget && scheduler.is_ready());
             let budget = budget.and_then(|guide| guide.default_cases(&self.engine));
-            budget
-                .iter()
-                .for_each(|cases| self.engine.settings.planned_cases.store(*cases, Relaxed));
+            budget.iter().for_each(|cases| {
+                self.engine.settings.invocation.planned_cases.store(*cases, Relaxed)
+            });
             let stops =
                 failing.into_iter().chain(nondeterminism.as_ref().map(|it| it.0)).chain(budget);
             match scheduler.take(stops.fold(end, u64::min)) {
@@ -280,7 +281,7 @@ impl Search {
     ) {
         let mut candidates = Vec::new();
         if let Some((cases, CaseRun { trace, .. })) = small_cases(&self.engine).zip(run.as_ref()) {
-            let record = (&trace.remarks.injection_points[..], &trace.steps[..]);
+            let record = (&trace.remarks.feedback.injection_points[..], &trace.steps[..]);
             case.plan.iter().for_each(|plan| cases.learn(plan, &case.schedule, record));
             if self.slots.is_guided {
                 candidates = cases.candidates(&case.schedule, record, &acknowledged_steps(trace));
@@ -291,7 +292,7 @@ impl Search {
             case.schedule = shorter.unwrap_or(case.schedule);
             for failure in &failures {
                 state.failures.add(failure, (position, slot), &case);
-                if self.engine.settings.keeps_going {
+                if self.engine.settings.invocation.keeps_going {
                     state.failures.keep_case(failure, (position, slot), &case);
                 }
             }
@@ -300,7 +301,7 @@ impl Search {
             {
                 state.nondeterminism = Some((position, case.schedule.clone()));
             }
-            case.sightings.append(&mut trace.remarks.sightings);
+            case.sightings.append(&mut trace.remarks.feedback.sightings);
             let ended = EndedCase {
                 number: slot.number().map_or(0, |number| number + 1),
                 case,
@@ -384,7 +385,7 @@ impl Search {
         if let Some(folder) = settings
             .corpus
             .as_ref()
-            .filter(|_| !settings.is_corpus_shared && !tally.unusual_schedules.is_empty())
+            .filter(|_| !settings.budget.is_corpus_shared && !tally.unusual_schedules.is_empty())
         {
             // Ignore errors: a check must not fail because its cache cannot be written.
             let _ = corpus::write(folder, &tally.unusual_schedules);
@@ -414,15 +415,15 @@ fn adopt_schedule(
     watch: Option<&Watch>,
 ) -> Result<Schedule<AnyOp>, Error> {
     let (old, shape) = (engine.subject.parse(text)?, &engine.subject.shape);
-    let settings = old.settings().to_vec();
-    let mut schedule = Schedule { claim: shape.claim.clone(), ..old };
+    let settings = old.header.settings.clone();
+    let mut schedule = Schedule { claim: shape.claim.clone(), header: Header::default(), ..old };
     schedule.timing.settle = schedule.timing.settle.max(shape.timing.settle);
     if let Some(watch) = watch {
         if !watch.set_ups.allows(&settings) {
             return Err(Error::new("the search does not use its settings"));
         }
         schedule.timing = timing_of_walks(engine);
-        schedule.set_settings(settings);
+        schedule.header.settings = settings;
     }
     (shape.nodes_min.unwrap_or(shape.nodes)..=shape.nodes)
         .contains(&schedule.nodes)

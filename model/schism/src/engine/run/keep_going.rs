@@ -186,9 +186,9 @@ pub(crate) fn hunt_past_failures(
 /// that had any. They are no regressions, so no check replays them.
 fn save_cases(engine: &Engine, hunt: &Hunt, rows: &mut [DistinctFailure]) -> io::Result<()> {
     let (subject, settings) = (&engine.subject, &engine.settings);
-    let root = work_folder(subject).join(match settings.shard.count() {
+    let root = work_folder(subject).join(match settings.budget.shard.count() {
         1 => "failing-cases".to_owned(),
-        count => format!("failing-cases-{}of{count}", settings.shard.number()),
+        count => format!("failing-cases-{}of{count}", settings.budget.shard.number()),
     });
     let cases = hunt.take_failing_cases();
     if cases.iter().all(Vec::is_empty) {

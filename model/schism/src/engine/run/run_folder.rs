@@ -132,7 +132,8 @@ impl FinishedRun<'_> {
     fn to_json(self, time: Duration) -> Json {
         let checked = self.checked;
         let tally = self.tally();
-        let faults = FaultKind::ALL.into_iter().zip(tally.faults).filter(|(_, count)| *count > 0);
+        let faults =
+            FaultKind::ALL.into_iter().zip(tally.injected.faults).filter(|(_, count)| *count > 0);
         let faults = faults.map(|(kind, count)| (kind.word(), Json::from(count)));
         let reached = tally.reached.iter();
         let reached = reached.map(|(name, cases)| object! { name: name.as_str(), cases: *cases });

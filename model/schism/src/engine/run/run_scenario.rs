@@ -100,7 +100,8 @@ pub(crate) fn run_scenario(
     }
     prepare_until_stopped(&engine.settings.stop, || engine.subject.prepare())?;
     let saved = SavedFailure { failure: None, ..SavedFailure::parse(scenario) };
-    let origin = engine.settings.command.as_ref().map_or(Origin::Replay(None), |_| Origin::Check);
+    let origin =
+        engine.settings.invocation.command.as_ref().map_or(Origin::Replay(None), |_| Origin::Check);
     Ok(play_scenario(&mut engine, name, &saved, &schedule, origin).0)
 }
 
@@ -112,7 +113,7 @@ fn play_scenario(
     schedule: &Schedule<AnyOp>,
     origin: Origin<'_>,
 ) -> (ScenarioResult, Trace<AnyNode>, ReplayResult) {
-    engine.subject.records_measures = true;
+    engine.subject.recorded.records_measures = true;
     let _scope = CancelScope::new(&engine.settings.stop, None);
     let (ran, replayed, trace) = judge_with_enough_time(engine, saved, schedule);
     let schedule = &ran;
@@ -198,7 +199,7 @@ fn reason_against_shrinking(
     trace: &Trace<AnyNode>,
 ) -> Option<String> {
     let capabilities = subject.capabilities();
-    if !capabilities.repeats && settings.replay_runs.wanted.is_some() {
+    if !capabilities.repeats && settings.invocation.replay_runs.wanted.is_some() {
         return Some("because --runs counts the failures of the whole scenario".to_owned());
     }
     let needed = trace.ended.time.since(Time::ZERO) * SHRINK_RUNS_MIN;
@@ -294,7 +295,7 @@ pub(crate) fn count_kept_expectations(
     let total = count(origin);
     let varied = |number| vary(origin, &subject.shape, Seed(seed).fork(number));
     let limit = settings.effort.limit();
-    let numbers = (0..cases).map(|at| settings.shard.case_at(limit, at).unwrap_or(at));
+    let numbers = (0..cases).map(|at| settings.budget.shard.case_at(limit, at).unwrap_or(at));
     let whole = numbers.filter(|number| count(&varied(*number)) == total).count();
     let always = expectations(origin).filter(|(_, safe)| *safe).map(|(words, _)| words).collect();
     Some(KeptExpectations { cases_with_all: whole as u64, cases, always, expectations: total })

@@ -153,7 +153,7 @@ pub(crate) fn confirm(
     let mut needed = runs.effort.cases;
     let has_variations =
         saved.failure.is_some() && saved.digest.is_some() && engine.capabilities().repeats;
-    if let Some(time) = engine.settings.confirm_time {
+    if let Some(time) = engine.settings.invocation.confirm_time {
         let needs_one = replay.verdict == CheckVerdict::Fail || has_variations;
         let least = if needs_one { 1 } else { needed_neighbours(&engine, (saved, &centre), 0) };
         needed = needed.min(least);
@@ -194,7 +194,8 @@ pub(crate) fn confirm(
         (entries.failure, confirmed.report) = (replay.entries(), replay.report);
     } else if let Some((from, number, origin)) = failing {
         engine.subject.options.shares_events = true;
-        engine.is_quick = engine.settings.command.is_some() && engine.policy().has_costly_programs;
+        engine.is_quick =
+            engine.settings.invocation.command.is_some() && engine.policy().has_costly_programs;
         engine.subject.print_phase(&engine.settings, "similar", "some fail; shrinking the first");
         let shrunk = shrink_neighbour(&engine, from, number, &origin)?;
         (entries.failure, confirmed.report) = (shrunk.entries(), shrunk.report);
@@ -215,7 +216,7 @@ fn run_regression_test(
     (replayed, stats): (&mut ReplayResult, &mut NeighbourStats),
 ) -> Result<Option<Schedule<AnyOp>>, Error> {
     let mut engine = engine.clone();
-    (engine.settings.tries_neighbours, engine.settings.skips_reruns) = (true, true);
+    (engine.settings.tries_neighbours, engine.settings.invocation.skips_reruns) = (true, true);
     let test = replay_text(&engine, saved, path, "the schedule")?;
     let Some((_, result)) = test.replayed.first() else { return Ok(None) };
     let (ReplayResult::SameFailure(now) | ReplayResult::OtherFailure(now), [(_, variations)]) =

@@ -164,7 +164,7 @@ impl ReplayedRun {
             gap: missing_check(subject, file, trace),
             refutation: refute_fix(subject, file.0, trace),
             misses_withdrawn_claim: trace.remarks.misses_withdrawn_claim()
-                && subject.availability.is_none()
+                && subject.promises.availability.is_none()
                 && file.0.failure.is_some()
                 && !file.0.text.contains(OWN_CLAIM),
         }
@@ -242,7 +242,7 @@ pub(crate) fn first_failing(
         let files = own.chain(beside.map(|file| read_regular(&file))).flatten();
         let marked = files.filter(|file| file.known_reason().is_some_and(|it| !it.is_empty()));
         let failures = marked.flat_map(|file| Vec::from_iter(file.named_failures()));
-        failures.chain(subject.known_failures.iter().cloned()).collect::<Vec<Failure>>()
+        failures.chain(subject.failures.known_failures.iter().cloned()).collect::<Vec<Failure>>()
     });
     let is_similar = |outcome: &Outcome| {
         matches!((outcome, &saved.failure), (Outcome::OtherFailure(now), Some(old))
@@ -455,11 +455,14 @@ pub(super) fn cache_entry(
 ) -> CacheEntry {
     let name = format!("{kind}-{:016x}", Seed(0).fork_by_hash(&saved.text).0);
     // The command has the values of limits, which the names of their properties lack.
-    let limits =
-        settings.replay_command().and_then(|it| Some(it.arguments_after("--within")?.join(" ")));
+    let limits = settings
+        .invocation
+        .command
+        .clone()
+        .and_then(|it| Some(it.arguments_after("--within")?.join(" ")));
     let key = (subject.property_names(), limits);
     let mut settings = settings.clone();
-    settings.has_cache = true;
+    settings.invocation.has_cache = true;
     CacheEntry::new(subject, &settings, &name, key)
 }
 
@@ -498,7 +501,7 @@ pub(crate) fn report_neighbour(
 /// The command that replaces a file by its failing neighbour.
 fn update_command(subject: &Subject<AnyNode>, settings: &Settings, path: &Path) -> Option<String> {
     match replay_of_file(subject, settings, path, &[]) {
-        Some(replay) => Some(replay.for_subcommand("shrink", &["--refresh"])?.to_string()),
+        Some(replay) => Some(replay.for_subcommand("shrink", &["--refresh"]).to_string()),
         None => Some(format!("SCHISM=refresh cargo test {}", test_filter(subject))),
     }
 }

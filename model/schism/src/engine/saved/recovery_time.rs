@@ -42,12 +42,12 @@ fn with_longer_wait(
     trace: &Trace<AnyNode>,
     failure: Option<&Failure>,
 ) -> Option<Schedule<AnyOp>> {
-    let waited = trace.ended.time.since(trace.remarks.quiesced_at?);
+    let waited = trace.ended.time.since(trace.remarks.ending.quiesced_at?);
     if waited < schedule.timing.settle || !has_default_wait(engine, saved, schedule) {
         return None;
     }
     let mut subject = engine.subject.clone();
-    (subject.scenario, subject.records_measures) = (None, false);
+    (subject.scenario, subject.recorded.records_measures) = (None, false);
     let searching = Engine::new(subject, engine.settings.clone()).prepare().ok()?;
     let mut longer = with_wait_of_search(&searching, saved, schedule.clone());
     if longer == *schedule {

@@ -55,17 +55,17 @@ fn run_until_failure(
     once: bool,
 ) -> (Trace<AnyNode>, RunVerdict) {
     // This run is then the only one.
-    if engine.policy().has_costly_programs && engine.settings.skips_reruns {
+    if engine.policy().has_costly_programs && engine.settings.invocation.skips_reruns {
         return engine.run(schedule, Purpose::PossibleReport);
     }
     if engine.capabilities().repeats {
         return engine.subject.run_and_judge(schedule);
     }
     let default = if once { 1 } else { NONDETERMINISTIC_RUNS };
-    let runs = engine.settings.replay_runs.wanted.unwrap_or(default);
+    let runs = engine.settings.invocation.replay_runs.wanted.unwrap_or(default);
     let mut passed = 0;
     loop {
-        engine.settings.replay_runs.begin();
+        engine.settings.invocation.replay_runs.begin();
         match engine.subject.run_and_judge(schedule) {
             (_, RunVerdict::Held) if passed + 1 < runs => passed += 1,
             (trace, RunVerdict::Unknown(_)) if engine.settings.stop.is_requested() => {
@@ -178,8 +178,9 @@ pub(crate) fn report_saved_failure(
 ) -> Result<CheckReport, Error> {
     let place = file.path.display().to_string();
     // The file may name a known failure, and have another one beside it.
-    let is_known =
-        |saved: &Failure| engine.subject.known_failures.iter().any(|it| it.matches_saved(saved));
+    let is_known = |saved: &Failure| {
+        engine.subject.failures.known_failures.iter().any(|it| it.matches_saved(saved))
+    };
     let saved = SavedFailure {
         failure: file.saved.failure.clone().filter(|it| !is_known(it)),
         ..file.saved.clone()

@@ -94,7 +94,7 @@ fn reached_points(
         let delays = faults.iter().flat_map(|fault| {
             let mut listing = schedule.clone();
             listing.steps[step].action = Action::Fault(fault.clone());
-            engine.subject.run(&listing, Recording::default()).remarks.thread_delays
+            engine.subject.run(&listing, Recording::default()).remarks.processes.thread_delays
         });
         let own = delays.filter(|delay| delay.step == step);
         own.map(|delay| delay.stalled.point).collect::<BTreeSet<u32>>()
@@ -166,10 +166,11 @@ fn engine_for_file(engine: &Engine, schedule: &Schedule<AnyOp>) -> Option<Engine
     let mut subject = engine.subject.clone();
     let shape = &mut subject.shape;
     (shape.nodes, shape.nodes_min, shape.claim) = (schedule.nodes, None, schedule.claim.clone());
-    subject.usual_sizes =
+    shape.header = schedule.header.clone();
+    subject.defaults.usual_sizes =
         Limits { operations: Some(shape.operations.clone()), faults: Some(shape.faults.clone()) };
     let mut settings = engine.settings.clone();
-    (settings.effort.time, settings.has_cache) = (None, false);
+    (settings.effort.time, settings.invocation.has_cache) = (None, false);
     Engine::new(subject, settings).prepare().ok()
 }
 

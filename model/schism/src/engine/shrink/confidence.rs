@@ -92,7 +92,7 @@ pub(crate) fn test_split_writes(
 ) {
     const SEEDS: u64 = 3;
     let Counterexample { schedule, violation, confidence, .. } = found;
-    let has_split = trace.remarks.split_writes.iter().any(|it| it.at <= violation.at);
+    let has_split = trace.remarks.processes.split_writes.iter().any(|it| it.at <= violation.at);
     if !has_split || confidence.moved_runs > 0 || schedule.fault_count() > 0 {
         return;
     }

@@ -200,6 +200,6 @@ fn failure_steps(
     FailureSteps {
         at: violation.at,
         parts: parts.collect(),
-        delays: trace.remarks.thread_delays.clone(),
+        delays: trace.remarks.processes.thread_delays.clone(),
     }
 }

@@ -212,7 +212,7 @@ fn is_hidden_in_real_time(failure: &Failure, trace: &Trace<AnyNode>) -> bool {
         .iter()
         .filter(|kind| !matches!(kind, Exception | HiddenCrash | ForcedStop));
     failure.property == ASSERTION_PROPERTY
-        || trace.remarks.has_unprinted_defect
+        || trace.remarks.processes.has_unprinted_defect
         || simulated.any(|kind| kind.property() == failure.property)
         || failure.property == "reference" && are_exact(&trace.facts)
 }
@@ -227,7 +227,7 @@ impl Subject<AnyNode> {
         if let Some(choice) = self.runner_choice() {
             let runner = if time == TimeKind::Real { &choice.real } else { &choice.simulated };
             (self.own_runner, self.runner) = (runner.clone(), None);
-            self.deterministic = time == TimeKind::Virtual;
+            self.promises.deterministic = time == TimeKind::Virtual;
         }
     }
 
@@ -475,7 +475,7 @@ impl Subject<AnyNode> {
         run: impl Fn() -> T,
     ) -> Result<T, Error> {
         let Some(choice) = self.runner_choice() else { return Ok(run()) };
-        let (cpu_time, print) = (self.case_timeout(settings)?, settings.rerun_output);
+        let (cpu_time, print) = (self.case_timeout(settings)?, settings.invocation.rerun_output);
         let limit = TrialLimit { cpu_time, print, stop: StopFlag::default() };
         let (_scope, mut result) = (CancelScope::new(&limit.stop, None), None);
         match (choice.diagnosis.watch_trial)(limit, &mut || result = Some(run())) {

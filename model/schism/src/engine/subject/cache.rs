@@ -31,8 +31,10 @@ impl CacheEntry {
     ) -> CacheEntry {
         // A judge runs outside the simulator, so nothing records the files that it reads.
         let has_judge = subject.properties.iter().any(|it| it.name() == JUDGE_PROPERTY);
-        let watcher =
-            subject.active_runner().watcher().filter(|_| settings.has_cache && !has_judge);
+        let watcher = subject
+            .active_runner()
+            .watcher()
+            .filter(|_| settings.invocation.has_cache && !has_judge);
         let Some((watcher, programs)) = watcher.zip(subject.programs.as_ref()) else {
             return CacheEntry { place: None, key: 0 };
         };

@@ -93,8 +93,12 @@ impl Work {
     }
 
     pub(crate) fn of_run<N: Node>(trace: &Trace<N>) -> Work {
-        let starts =
-            trace.remarks.life_changes.iter().filter(|it| it.down.is_none() && it.incarnation > 0);
+        let starts = trace
+            .remarks
+            .processes
+            .life_changes
+            .iter()
+            .filter(|it| it.down.is_none() && it.incarnation > 0);
         Work { runs: 1, events: trace.counts.events, starts: starts.count() as u64, ..Work::NONE }
     }
 
@@ -131,7 +135,7 @@ impl Work {
 pub(crate) fn work_of_case<N: Node>(trace: &Trace<N>, work: Work) -> Duration {
     const MICROS_PER_CASE: u64 = 5_000;
     const MICROS_PER_CALL: u64 = 8;
-    Duration::from_micros(MICROS_PER_CASE + trace.remarks.system_calls * MICROS_PER_CALL)
+    Duration::from_micros(MICROS_PER_CASE + trace.remarks.processes.system_calls * MICROS_PER_CALL)
         + work_of_judging(work.judging_steps)
 }
 

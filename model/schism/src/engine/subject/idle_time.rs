@@ -45,7 +45,7 @@ impl<N: Node> Subject<N> {
             true => 41,
             false => 401,
         };
-        case.set_idle((number % period == period - 1).then_some(IDLE_TIME));
+        case.header.idle = (number % period == period - 1).then_some(IDLE_TIME);
     }
 
     /// Repeats a written schedule with an idle time, if its passing run has restarted a node and idling is cheap.
@@ -58,15 +58,18 @@ impl<N: Node> Subject<N> {
         let expected =
             passed.counts.events * micros(IDLE_TIME) / passed.ended.time.0.max(2_000_000);
         let is_cheap = self.capabilities().controls_events && expected <= CHEAP_EVENTS;
-        if !is_cheap || schedule.idle().is_some() || passed.remarks.life_changes.is_empty() {
+        if !is_cheap
+            || schedule.header.idle.is_some()
+            || passed.remarks.processes.life_changes.is_empty()
+        {
             return IdleRun::Skipped;
         }
         let mut longer = schedule.clone();
-        longer.set_idle(Some(IDLE_TIME));
+        longer.header.idle = Some(IDLE_TIME);
         let kinds = |trace: &Trace<N>| {
             let warnings = trace.remarks.warnings.iter().map(|warning| warning.kind);
             std::collections::BTreeSet::from_iter(warnings).len()
-                + usize::from(!trace.remarks.restarts.is_empty())
+                + usize::from(!trace.remarks.processes.restarts.is_empty())
         };
         match self.run_and_judge(&longer) {
             (_, RunVerdict::Unknown(_)) => IdleRun::Skipped,
@@ -77,7 +80,7 @@ impl<N: Node> Subject<N> {
 
     /// Gives a written schedule an idle time if its replay does.
     pub(crate) fn with_needed_idle_time(&self, schedule: Schedule<Op<N>>) -> Schedule<Op<N>> {
-        if schedule.idle().is_none()
+        if schedule.header.idle.is_none()
             && schedule.fault_count() > 0
             && self.capabilities().controls_events
             && let (passed, RunVerdict::Held) = self.run_and_judge(&schedule)

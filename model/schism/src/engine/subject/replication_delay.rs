@@ -27,14 +27,15 @@ impl<N: Node> Subject<N> {
     pub(super) fn measure_replication_delay(&mut self, history: &History<N::Spec>) {
         let delay = longest_lag(history);
         // In real time, jitter should not change the cases of a seed.
-        self.replication_delay = match self.capabilities().is_real_time {
+        self.baseline.replication_delay = match self.capabilities().is_real_time {
             true => Duration::from_secs((delay + Duration::from_millis(500)).as_secs()),
             false => Duration::from_millis(delay.as_millis() as u64),
         };
-        let needed = Duration::from_secs((self.replication_delay * DELAYS_TO_SETTLE).as_secs());
+        let needed =
+            Duration::from_secs((self.baseline.replication_delay * DELAYS_TO_SETTLE).as_secs());
         if !self.has_chosen_settle() && needed > self.shape.timing.settle {
             self.shape.timing.settle = needed;
-            self.default_settle = Some(needed);
+            self.defaults.default_settle = Some(needed);
         }
     }
 }

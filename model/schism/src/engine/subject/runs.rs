@@ -47,7 +47,7 @@ impl<N: Node> Subject<N> {
 
     /// Whether its specification is the user's Rust code.
     pub(crate) fn has_own_spec(&self) -> bool {
-        !self.policy().is_external && !self.spec_name.starts_with("schism_history::")
+        !self.policy().is_external && !self.origin.spec_name.starts_with("schism_history::")
     }
 
     /// Whether the user could still split the specification of this run into parts.
@@ -67,7 +67,7 @@ impl<N: Node> Subject<N> {
         let trace = self.execute(schedule, recording, mode);
         let mut trace = self.settle_suspicions(schedule, (recording, mode), trace);
         if self.programs.is_some() {
-            trace.remarks.fault_hits = fault_hits(schedule, &trace.steps);
+            trace.remarks.feedback.fault_hits = fault_hits(schedule, &trace.steps);
         }
         trace
     }
@@ -96,7 +96,7 @@ impl<N: Node> Subject<N> {
         let lag_tolerant = self.lag_tolerant_properties();
         let mut options = self.options;
         options.saved_on = options.saved_on.min(schedule.kernel());
-        options.stuck_followers = self.warning_levels.of(WarningKind::StuckFollower);
+        options.stuck_followers = self.promises.warning_levels.of(WarningKind::StuckFollower);
         let timed = timings::TimedRun::begin();
         let trace = self.track(schedule, || {
             simulation.execute(schedule, recording, mode, options, &lag_tolerant)
@@ -233,7 +233,8 @@ impl<N: Node> Subject<N> {
                 return (result, verdict);
             }
             recording = recording.union(missing);
-            let mut requested = self.requested.write().unwrap_or_else(PoisonError::into_inner);
+            let mut requested =
+                self.recorded.requested.write().unwrap_or_else(PoisonError::into_inner);
             *requested = requested.union(missing);
         }
     }

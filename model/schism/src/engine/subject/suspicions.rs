@@ -51,7 +51,7 @@ enum Outcome<N: Node> {
 /// The warnings of a run that a longer one can settle.
 fn suspects<N: Node>(trace: &Trace<N>) -> impl Iterator<Item = &Warning> {
     let warnings = trace.remarks.warnings.iter().filter(|it| it.weight == Weight::Suspicion);
-    warnings.chain(&trace.remarks.suspicions)
+    warnings.chain(&trace.remarks.symptoms.suspicions)
 }
 
 const fn fault_kind<O>(step: &Step<O>) -> Option<FaultKind> {
@@ -90,7 +90,7 @@ fn before_restart<N: Node>(
     let at = suspect
         .at
         .filter(|_| matches!(suspect.kind, WarningKind::Exception | WarningKind::BusyLoop))?;
-    let downs = || trace.remarks.life_changes.iter().filter(|it| it.down.is_some());
+    let downs = || trace.remarks.processes.life_changes.iter().filter(|it| it.down.is_some());
     downs().find(|it| it.node == suspect.node && it.at.time >= at)?;
     let times =
         || trace.steps.iter().map(|it| it.ran_at.map(|ran| ran.time).filter(|ran| *ran < at));
@@ -130,7 +130,7 @@ fn with_wait<N: Node>(
         kind if kind == WarningKind::Traffic || kind.is_leak() => {
             longer.timing.linger = longer.timing.linger.max(wait);
         }
-        _ => longer.set_idle(schedule.idle().max(Some(wait))),
+        _ => longer.header.idle = schedule.header.idle.max(Some(wait)),
     }
     Some(longer)
 }
@@ -149,7 +149,7 @@ impl<N: Node> Subject<N> {
         (recording, mode): (Recording, RunMode<'_>),
         mut trace: Trace<N>,
     ) -> Trace<N> {
-        if trace.remarks.warnings.is_empty() && trace.remarks.suspicions.is_empty() {
+        if trace.remarks.warnings.is_empty() && trace.remarks.symptoms.suspicions.is_empty() {
             return trace;
         }
         for index in 0..trace.remarks.warnings.len() {
@@ -172,7 +172,10 @@ impl<N: Node> Subject<N> {
         let needing_fault =
             trace.remarks.warnings.iter().filter(|it| it.weight == Weight::NeedsFault);
         let is_open = |it: &&Warning| {
-            matches!(self.warning_levels.of(it.kind), WarningLevel::Auto | WarningLevel::Deny)
+            matches!(
+                self.promises.warning_levels.of(it.kind),
+                WarningLevel::Auto | WarningLevel::Deny
+            )
         };
         let open: Vec<Warning> =
             needing_fault.chain(suspects(&trace)).filter(is_open).cloned().collect();
@@ -181,9 +184,9 @@ impl<N: Node> Subject<N> {
         }
         // A further run counts only if it breaks a property.
         let mut further = Subject { events_max: None, ..self.clone() };
-        further.warning_levels = WarningLevels::all(WarningLevel::Warn);
+        further.promises.warning_levels = WarningLevels::all(WarningLevel::Warn);
         let stuck = WarningKind::StuckFollower;
-        further.warning_levels.set(stuck, self.warning_levels.of(stuck));
+        further.promises.warning_levels.set(stuck, self.promises.warning_levels.of(stuck));
         for suspect in &open {
             let outcome = match suspect.weight {
                 Weight::NeedsFault => further.try_without_faults(schedule, suspect),
@@ -301,13 +304,13 @@ impl<N: Node> Subject<N> {
         trace: &Trace<N>,
         error: &Warning,
     ) -> Option<String> {
-        let (workers, remarks) = (&trace.remarks.workers, &trace.remarks);
+        let (workers, remarks) = (&trace.remarks.symptoms.workers, &trace.remarks);
         let count = |it: &Workers| if error.is_of_child { it.processes } else { it.threads };
         let own = count(workers.get(&error.node)?);
         let all = self.usual_activity(schedule);
         let usual = all.get(&error.node)?;
-        let calm_since = error.at.max(remarks.quiesced_at)? + CLOSING_TIME;
-        let sends = |id: &NodeId| remarks.idle.last_sent(*id) > calm_since;
+        let calm_since = error.at.max(remarks.ending.quiesced_at)? + CLOSING_TIME;
+        let sends = |id: &NodeId| remarks.symptoms.idle.last_sent(*id) > calm_since;
         // Another node may have taken over a role, so the whole cluster must do less too.
         let cluster = || workers.keys().filter_map(|id| all.get(id));
         let has_fewer_workers =
@@ -335,21 +338,27 @@ impl<N: Node> Subject<N> {
         let mut quiet: Schedule<Op<N>> =
             Schedule { timing: self.shape.timing, ..Schedule::new(like.nodes) };
         quiet.timing.settle = quiet.timing.settle.max(like.timing.settle);
-        quiet.claim.kernel = like.claim.kernel;
-        quiet.set_settings(like.settings().to_vec());
-        let idle = like.idle().unwrap_or_default().max(WAITS[0]);
-        quiet.set_idle(Some(idle));
+        quiet.header.version = like.header.version;
+        quiet.header.settings = like.header.settings.clone();
+        let idle = like.header.idle.unwrap_or_default().max(WAITS[0]);
+        quiet.header.idle = Some(idle);
         let known = || self.usual_activity.lock().unwrap_or_else(PoisonError::into_inner);
         let key = quiet.to_string();
         if let Some(activity) = known().get(&key) {
             return activity.clone();
         }
         let trace = self.execute(&quiet, self.fast_recording(), RunMode::Whole);
-        let middle = trace.remarks.quiesced_at.unwrap_or(Time::ZERO) + idle / 2;
+        let middle = trace.remarks.ending.quiesced_at.unwrap_or(Time::ZERO) + idle / 2;
         let of_node = |(id, workers): (&NodeId, &Workers)| {
-            (*id, Activity { workers: *workers, sends: trace.remarks.idle.last_sent(*id) > middle })
+            (
+                *id,
+                Activity {
+                    workers: *workers,
+                    sends: trace.remarks.symptoms.idle.last_sent(*id) > middle,
+                },
+            )
         };
-        let activity: BTreeMap<_, _> = trace.remarks.workers.iter().map(of_node).collect();
+        let activity: BTreeMap<_, _> = trace.remarks.symptoms.workers.iter().map(of_node).collect();
         if !matches!(trace.end, End::Unreliable { .. }) {
             known().insert(key, activity.clone());
         }

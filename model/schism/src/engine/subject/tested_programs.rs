@@ -21,7 +21,7 @@ pub(crate) fn describe_programs(
     let files = files.iter().enumerate().map(|(nth, file)| {
         (if nth == 0 { "programs" } else { "" }, describe_program(file, &packages))
     });
-    let command = settings.node_command.clone();
+    let command = settings.invocation.node_command.clone();
     command.map(|command| ("start", command)).into_iter().chain(files).collect()
 }
 

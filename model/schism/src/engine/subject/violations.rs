@@ -82,7 +82,11 @@ impl<N: Node> Subject<N> {
     /// Takes the verdict from a run that shows one of the [`Subject::other_bugs`].
     pub(super) fn without_other_bugs(&self, verdict: RunVerdict, trace: &Trace<N>) -> RunVerdict {
         if let RunVerdict::Broken(found) = &verdict
-            && self.other_bugs.iter().any(|other| other.covers(&Identity::of_run(found, trace)))
+            && self
+                .failures
+                .other_bugs
+                .iter()
+                .any(|other| other.covers(&Identity::of_run(found, trace)))
         {
             return RunVerdict::Unknown("it shows another failure with the same name".to_owned());
         }
@@ -128,7 +132,7 @@ impl<N: Node> Subject<N> {
         violations = detailed.map(|it| self.with_scope(it, observation)).collect();
         if has_programs(observation) {
             violations.sort_by_key(|found| {
-                let saved = self.saved_failure.as_ref();
+                let saved = self.failures.saved_failure.as_ref();
                 let is_saved = saved.is_some_and(|saved| found.failure.matches_saved(saved));
                 let has_name = saved.is_some_and(|saved| found.failure.is_named_by(saved));
                 (!has_name, !is_saved, !loses_data(&found.failure))
@@ -143,7 +147,7 @@ impl<N: Node> Subject<N> {
         &self,
         observation: &Observation<'_, N>,
     ) -> impl Iterator<Item = Violation> {
-        let (levels, end) = (self.warning_levels, observation.ended.time);
+        let (levels, end) = (self.promises.warning_levels, observation.ended.time);
         let warnings = observation.remarks.into_iter().flat_map(|remarks| &remarks.warnings);
         let proofs = warnings
             .filter(move |it| levels.of(it.kind) == WarningLevel::Auto && levels.fails_at(it));
@@ -162,7 +166,7 @@ impl<N: Node> Subject<N> {
             format!(
                 "add `warnings = {{ {kind} = \"warn\" }}` at the top of the target file{narrower}"
             )
-        } else if self.policy().is_external && !self.is_test {
+        } else if self.policy().is_external && !self.origin.is_test {
             "add the comment `# known-failure REASON` to its saved file".to_owned()
         } else {
             format!("add `.warning(WarningKind::{kind:?}, WarningLevel::Warn)` to the check")
@@ -173,18 +177,22 @@ impl<N: Node> Subject<N> {
     pub(crate) fn proven_kind(&self, failure: &Failure) -> Option<WarningKind> {
         let mut kinds = WarningKind::ALL.iter().copied().filter(|it| !it.is_about_protocol());
         let kind = kinds.find(|kind| kind.property() == failure.property)?;
-        (self.warning_levels.of(kind) == WarningLevel::Auto).then_some(kind)
+        (self.promises.warning_levels.of(kind) == WarningLevel::Auto).then_some(kind)
     }
 
     /// Whether a mark has the name of this failure.
     pub(crate) fn is_known(&self, failure: &Failure) -> bool {
-        self.known_failures.iter().any(|known| failure.is_named_by(known))
+        self.failures.known_failures.iter().any(|known| failure.is_named_by(known))
     }
 
     /// Whether a failure is marked as known, and no file asks for it. Any other one of a run is reported before it.
     pub(crate) fn is_passed_over(&self, failure: &Failure) -> bool {
         self.is_known(failure)
-            && !self.saved_failure.as_ref().is_some_and(|saved| failure.matches_saved(saved))
+            && !self
+                .failures
+                .saved_failure
+                .as_ref()
+                .is_some_and(|saved| failure.matches_saved(saved))
     }
 
     /// Why a run with only known failures has no verdict, if another property cannot be decided.
@@ -206,7 +214,7 @@ impl<N: Node> Subject<N> {
         first: Violation,
     ) -> Violation {
         let first = self.with_scope(with_details(first, observation).swap_remove(0), observation);
-        let is_main = self.saved_failure.is_none() && loses_data(&first.failure);
+        let is_main = self.failures.saved_failure.is_none() && loses_data(&first.failure);
         if (is_main || !has_programs(observation)) && !self.is_passed_over(&first.failure) {
             return first;
         }

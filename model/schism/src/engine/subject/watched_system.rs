@@ -88,9 +88,10 @@ impl<N: Node> Subject<N> {
         let first = run(self);
         let has_gone_wrong = match &first.1 {
             RunVerdict::Broken(found) => !self
+                .failures
                 .known_failures
                 .iter()
-                .chain(&self.reported_failures)
+                .chain(&self.failures.reported_failures)
                 .any(|it| found.failure.is_named_by(it)),
             _ => matches!(first.0.end, End::Unreliable { .. }),
         };

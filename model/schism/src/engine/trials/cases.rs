@@ -174,10 +174,11 @@ pub(crate) fn header_of(
     let mut header = Schedule {
         seed: with_set_up_of(&engine.subject, set_up_seed(&engine.subject, base, nth), seed),
         claim: engine.subject.shape.claim.clone(),
+        header: engine.subject.shape.header.clone(),
         timing: timing_of_walks(engine),
         ..Schedule::new(nodes)
     };
-    header.set_settings(settings);
+    header.header.settings = settings;
     header
 }
 
@@ -272,8 +273,12 @@ fn finish_case(
         return Case { schedule, ..case };
     }
     case.schedule = complete_case(engine, case.schedule, earlier, seed);
-    if let Some(claim) =
-        engine.subject.availability.as_ref().filter(|_| checks_availability(&engine.subject))
+    if let Some(claim) = engine
+        .subject
+        .promises
+        .availability
+        .as_ref()
+        .filter(|_| checks_availability(&engine.subject))
     {
         let shape = &engine.subject.shape;
         let checks = AvailabilityChecks {
@@ -285,7 +290,7 @@ fn finish_case(
         };
         checks.add_to(&mut case, earlier);
     }
-    if engine.subject.has_sticky_clients && engine.subject.scenario.is_none() {
+    if engine.subject.promises.has_sticky_clients && engine.subject.scenario.is_none() {
         pin_clients(&engine.subject.shape, &mut case.schedule);
     }
     case
@@ -369,7 +374,7 @@ fn generate_freely(engine: &Engine, seed: Seed) -> Case<AnyOp> {
 /// Measurements that are compared need the same cases for each system.
 pub(crate) fn fits_cases(subject: &Subject<AnyNode>) -> bool {
     subject.scenario.is_none()
-        && !subject.records_measures
+        && !subject.recorded.records_measures
         && !matches!(subject.capabilities().case_style, CaseStyle::SteadyLoad(_))
 }
 
@@ -398,7 +403,7 @@ pub(crate) fn with_case_source<T>(
         has_files: capabilities.has_files,
         has_kernel: subject.policy().has_kernel,
         is_real_time: capabilities.is_real_time,
-        is_measured: subject.records_measures,
+        is_measured: subject.recorded.records_measures,
         run_open: can_watch.then_some(run_open),
     })
 }

@@ -68,7 +68,7 @@ pub(crate) fn has_unfinished_base_runs(engine: &Engine) -> bool {
 
 /// Whether the user has asked for more faults or requests in each case than a small one has.
 fn demands_large_cases(subject: &Subject<AnyNode>) -> bool {
-    let (Shape { faults, operations, .. }, usual) = (&subject.shape, &subject.usual_sizes);
+    let (Shape { faults, operations, .. }, usual) = (&subject.shape, &subject.defaults.usual_sizes);
     usual.faults.as_ref() != Some(faults) && faults.start() > Shape::DEFAULT.faults.start()
         || usual.operations.as_ref() != Some(operations)
             && (operations.start() > Shape::DEFAULT.operations.start() || *operations.end() < 2)
@@ -98,9 +98,14 @@ fn enumerate(engine: &Engine) -> Enumeration<AnyOp> {
             settings: traits.iter().flat_map(|it| SetUps::unusual_values(&it.settings)).collect(),
             has_setup_write: traits.is_some(),
             parts: traits.map(|it| it.parts).unwrap_or_default(),
-            availability: subject.availability.clone().filter(|_| checks_availability(subject)),
-            has_sticky_clients: subject.has_sticky_clients,
-            may_add_requests: subject.usual_sizes.operations.as_ref() == Some(&shape.operations),
+            availability: subject
+                .promises
+                .availability
+                .clone()
+                .filter(|_| checks_availability(subject)),
+            has_sticky_clients: subject.promises.has_sticky_clients,
+            may_add_requests: subject.defaults.usual_sizes.operations.as_ref()
+                == Some(&shape.operations),
             run: shows_points(engine).then_some(&observe as Observe<'_, AnyOp>),
         };
         if survey.run.is_some() {
@@ -129,7 +134,7 @@ fn observe(engine: &Engine, schedule: &Schedule<AnyOp>, events_max: Option<u64>)
     let trace = subject.run(schedule, Recording::default());
     let acknowledged = acknowledged_steps(&trace);
     if subject.options.has_probes {
-        engine.kept_runs().sightings.extend(trace.remarks.sightings);
+        engine.kept_runs().sightings.extend(trace.remarks.feedback.sightings);
     }
     let requests = trace.history.operations.iter().filter(|it| it.step.is_some());
     let last_step = trace.steps.iter().filter_map(|step| Some(step.ran_at?.time)).max();
@@ -139,7 +144,7 @@ fn observe(engine: &Engine, schedule: &Schedule<AnyOp>, events_max: Option<u64>)
         last_answer: last_answer.unwrap_or_default(),
         ended: trace.ended.time,
         events: trace.counts.events,
-        points: trace.remarks.injection_points,
+        points: trace.remarks.feedback.injection_points,
         steps: trace.steps,
     }
 }
@@ -193,7 +198,7 @@ fn unlimited_mix(engine: &Engine, cases: &Enumeration<AnyOp>) -> Mix {
 
 pub(crate) fn has_default_limit(engine: &Engine) -> bool {
     engine.settings.has_default_limit()
-        && engine.settings.shard.count() == 1
+        && engine.settings.budget.shard.count() == 1
         && shows_points(engine)
 }
 

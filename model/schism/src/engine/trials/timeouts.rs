@@ -73,7 +73,7 @@ pub(crate) fn declared_timeouts(subject: &Subject<AnyNode>) -> Timeouts {
 fn find_timeouts(engine: &Engine, source: &CaseSource<'_, AnyOp>) -> Timeouts {
     let shape = &engine.subject.shape;
     let declared = declared_timeouts(&engine.subject);
-    let mut timeouts = match engine.subject.longest_timeout {
+    let mut timeouts = match engine.subject.promises.longest_timeout {
         Some(longest) => {
             let given = Timeouts::from_reactions(source.style, shape, Some(longest), vec![]);
             Timeouts { failover: declared.failover.map(|_| longest), ..given }
@@ -84,23 +84,26 @@ fn find_timeouts(engine: &Engine, source: &CaseSource<'_, AnyOp>) -> Timeouts {
             .map_err(schism_base::invariant::pass_on)
             .unwrap_or_default(),
     };
-    let delay = engine.subject.replication_delay;
-    if engine.subject.longest_timeout.is_none() && delay > Timeouts::covered(source.style, shape) {
+    let delay = engine.subject.baseline.replication_delay;
+    if engine.subject.promises.longest_timeout.is_none()
+        && delay > Timeouts::covered(source.style, shape)
+    {
         let text = format!("a write reaches all replicas within {}", DurationText(micros(delay)));
         engine.subject.print_phase(&engine.settings, "lag", &text);
         timeouts.add_long(delay);
     }
     let needs_warm_up = engine.settings.warm_up.is_zero();
-    let startup = if needs_warm_up { engine.subject.startup } else { Duration::ZERO };
+    let startup = if needs_warm_up { engine.subject.baseline.startup } else { Duration::ZERO };
     Timeouts { startup, ..timeouts }
 }
 
 fn run_trial(engine: &Engine, source: &CaseSource<'_, AnyOp>) -> Timeouts {
     let shape = &engine.subject.shape;
     let Some(fault) = trial_fault(&engine.subject, source) else { return Timeouts::default() };
-    let began = Time::ZERO + engine.subject.startup.max(engine.settings.warm_up) + PRELUDE * 2;
+    let began =
+        Time::ZERO + engine.subject.baseline.startup.max(engine.settings.warm_up) + PRELUDE * 2;
     let schedule = trial_schedule(&engine.subject, source, began, Some(fault), TRIAL_TIME);
-    let key = (engine.subject.quiet_digest.0, schedule.to_string());
+    let key = (engine.subject.baseline.quiet_digest.0, schedule.to_string());
     let cache = CacheEntry::new(&engine.subject, &engine.settings, "timeouts", key);
     let times = cache.read().unwrap_or_else(|| {
         let text = "a run with a long fault, and one without";

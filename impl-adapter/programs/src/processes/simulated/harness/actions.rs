@@ -38,7 +38,7 @@ impl SystemHarness {
         let error = error.map(|error| self.with_real_paths(error));
         let (trace, at) = run.extend_trace();
         if name == schism_recording::flushes::FLUSH_ACTION {
-            trace.remarks.flushes.end(at, error.is_none());
+            trace.remarks.clients.flushes.end(at, error.is_none());
         }
         count_action(&mut trace.remarks.account, name, error);
     }

@@ -17,7 +17,7 @@ impl SystemHarness {
         let is_running = |node: &NodeId| run.node(*node).is_some() && !completed.contains(node);
         let nodes: Vec<NodeId> = self.nodes().filter(is_running).collect();
         run.revert(&nodes);
-        run.extend_trace().0.remarks.has_forgotten_data = true;
+        run.extend_trace().0.remarks.ending.has_forgotten_data = true;
         let is_repeated = |kind: TestKind| kind.is_driver() || kind == TestKind::Anytime;
         self.runs_of(is_repeated, run.seed().fork_by_hash("control"))
     }

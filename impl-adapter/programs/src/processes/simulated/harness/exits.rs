@@ -185,7 +185,7 @@ impl SystemHarness {
             return take_down(run);
         }
         // A control case restarts all services at once, although some cannot start before others.
-        if run.trace().remarks.has_forgotten_data && is_current {
+        if run.trace().remarks.ending.has_forgotten_data && is_current {
             self.state.borrow_mut().exited.push(node);
             return run.take_down_for(node, CONTROL_RESTART);
         }
@@ -229,7 +229,7 @@ impl SystemHarness {
             Some(crash) => Violation { failure: crash.identify(end.failure), ..end },
             None => with_cause(system, end, &log, status),
         });
-        trace.remarks.exited.extend((!is_sidecar).then_some(node));
+        trace.remarks.processes.exited.extend((!is_sidecar).then_some(node));
         run.end(End::Open);
     }
 

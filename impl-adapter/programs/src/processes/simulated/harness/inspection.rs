@@ -41,7 +41,7 @@ impl SystemHarness {
         leaders.sort_by_key(|node| term(*node));
         let paths = self.system.paths();
         let facts = ClusterFacts {
-            source: &paths.source.with_settings(self.header.settings()),
+            source: &paths.source.with_settings(&self.header.header.settings),
             nodes: self.header.nodes,
             kernel: self.system.kernel.to_byte(),
             leaders,

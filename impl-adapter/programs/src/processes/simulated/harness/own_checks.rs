@@ -306,7 +306,8 @@ impl SystemHarness {
             remarks.own_checks.healthy_nodes =
                 self.state.borrow().findings.as_ref().map_or(0, |it| it.healthy_nodes);
         }
-        remarks.check_error = remarks.check_error.take().map(|error| self.with_real_paths(error));
+        remarks.ending.check_error =
+            remarks.ending.check_error.take().map(|error| self.with_real_paths(error));
         remarks.account.merge(&self.account());
         // If the `first_` command fails, the run ends before the time of its step.
         let first_step = self.state.borrow().tests.first_step;

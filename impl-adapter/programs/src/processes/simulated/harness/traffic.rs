@@ -51,7 +51,7 @@ impl SystemHarness {
                 last_fault: times.max(),
             };
             let results = (&mut trace.remarks.account, &mut trace.remarks.own_checks);
-            trace.remarks.traffic =
+            trace.remarks.processes.traffic =
                 traffic.finish(&judging, system.is_smoke_test(), tests, results);
         }
     }

@@ -42,7 +42,7 @@ impl Simulated {
 
 fn set_up_key(schedule: &Schedule<AnyOp>) -> u64 {
     Seed(schedule.seed.0 & !BITS_AFTER_SET_UP)
-        .fork_by_hash(format!("{} {:?}", schedule.nodes, schedule.settings()))
+        .fork_by_hash(format!("{} {:?}", schedule.nodes, schedule.header.settings))
         .0
 }
 

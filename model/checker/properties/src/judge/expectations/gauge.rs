@@ -90,7 +90,9 @@ pub(crate) fn find_gauge<N: Node>(
     let records: Vec<_> = gauges.iter().filter(|record| record.name == name).copied().collect();
     match observation.remarks {
         _ if !records.is_empty() => Ok(records),
-        Some(remarks) if !remarks.scrapes.is_empty() => remarks.scrapes.gauge(name, round),
+        Some(remarks) if !remarks.processes.scrapes.is_empty() => {
+            remarks.processes.scrapes.gauge(name, round)
+        }
         _ => Err(unknown_gauge(name, gauges)),
     }
 }

@@ -37,7 +37,7 @@ pub fn add_protocol_warnings<N: Node>(trace: &mut Trace<N>, nodes: u32, now: Tim
         }
     }
     trace.remarks.warnings.extend(warnings);
-    trace.remarks.checked_warnings.extend(checked);
+    trace.remarks.symptoms.checked_warnings.extend(checked);
 }
 
 fn warning_kind(kind: DepartureKind) -> WarningKind {
@@ -72,9 +72,10 @@ fn describe(departure: Departure) -> String {
 
 /// The periods without faults that are long enough to show repeated elections.
 fn calm_periods(remarks: &Remarks, now: Time) -> Vec<(Time, Time)> {
-    let last_change = remarks.life_changes.last().map(|change| change.at.time);
-    let last = remarks.quiesced_at.map(|healed| (last_change.unwrap_or(healed).max(healed), now));
-    let idle = remarks.idle.periods.iter().map(|period| (period.from, period.until));
+    let last_change = remarks.processes.life_changes.last().map(|change| change.at.time);
+    let last =
+        remarks.ending.quiesced_at.map(|healed| (last_change.unwrap_or(healed).max(healed), now));
+    let idle = remarks.symptoms.idle.periods.iter().map(|period| (period.from, period.until));
     idle.chain(last).filter(|(from, until)| *until >= *from + IDLE_MIN).collect()
 }
 

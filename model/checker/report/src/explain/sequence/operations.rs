@@ -35,7 +35,7 @@ fn describe_early_answer<N: Node>(
     let accused = context.counterexample.violation.operations.iter();
     let accused = accused.filter_map(|index| context.trace.history.operations.get(*index));
     let operation = accused.max_by_key(|operation| operation.completed)?;
-    let (calls, op) = (&context.trace.remarks.traffic.calls, operation.op.to_string());
+    let (calls, op) = (&context.trace.remarks.processes.traffic.calls, operation.op.to_string());
     let index = calls.iter().position(|call| {
         Some(call.client) == operation.node
             && (operation.invoked..=operation.completed).contains(&call.request.sent)

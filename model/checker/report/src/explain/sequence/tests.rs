@@ -26,7 +26,7 @@ fn diagram(calls: Vec<Call>, output: &str) -> Option<Sequence> {
     let step = schedule.steps.remove(0);
     run.step(50, step.when, Some(n(2)), step.action);
     run.record(50, Some(n(2)), EventKind::Down("crashed"));
-    run.trace.remarks.traffic.calls = calls;
+    run.trace.remarks.processes.traffic.calls = calls;
     let failure = violation("failed", &format!("Its output:\n{output}"), "", 100);
     Sequence::of(&FailureContext::new(&run.counterexample("shop", failure), &run.trace))
 }

@@ -130,7 +130,7 @@ fn walks_have_only_claimed_faults_and_unique_values_and_can_be_read_again() {
     for (seed, claim) in (0..240).zip(claims.iter().cycle()) {
         let shape = Shape { nodes: 1 + seed as u32 % 5, claim: claim.clone(), ..Shape::DEFAULT };
         let mut schedule = generate(&shape, &Limits::default(), (seed, Stage::Early));
-        schedule.set_settings(vec![("limit".to_owned(), "a=5".to_owned())]);
+        schedule.header.settings = vec![("limit".to_owned(), "a=5".to_owned())];
         assert_eq!(schedule.to_string().parse::<Schedule<Op>>().as_ref(), Ok(&schedule));
         let mut values = BTreeSet::new();
         for step in &schedule.steps {
