@@ -1,6 +1,7 @@
 //! The kernel's state and its loop: take an event, run threads until all of them wait, and reply.
 //!
-//! `calls.rs` has the table of system calls. Each family of calls has a module.
+//! `calls.rs` has the table of system calls. The other modules are grouped by subject, and only `arch` depends on the
+//! processor.
 
 mod arch;
 mod calls;
@@ -129,6 +130,58 @@ impl Random {
     }
 }
 
+/// The counters and settings of the current event.
+#[derive(Default)]
+struct Event {
+    /// Number of calls in this event.
+    calls: u32,
+    /// Number of calls that have started or ended a program, since the last [`Step`].
+    costly_calls: u32,
+    /// Whether this event has [`Input::DeferThreads`].
+    defers_threads: bool,
+}
+
+/// The objects that processes find by a key or a name, and that are no files.
+#[derive(Default)]
+struct Ipc {
+    segments: calls::shared_memory::Segments,
+    semaphores: calls::semaphores::Sets,
+    unix_names: network::unix::Names,
+}
+
+/// What [`pacing`] knows about the loops of the whole machine.
+#[derive(Default)]
+struct Pacing {
+    /// Those that the test knows of.
+    endless_loops: Vec<EndlessLoop>,
+    /// The ticks before the last search for a loop, or 0 if that found one. It depends on real time, but changes no result.
+    futile_ticks: u64,
+    /// See [`pacing::pace`].
+    counted_streaks: u32,
+    /// The stack pointers of the readings of a clock after which [`pacing::timed_loops`] found ordinary code.
+    ordinary_places: BTreeSet<u64>,
+    busy: pacing::busy_loops::BusyEvents,
+}
+
+/// The kernel's changes to the code of programs.
+struct Code {
+    debugger: debug::debugger::Debugger,
+    breakpoints: debug::breakpoints::Breakpoints,
+    random_places: arch::random_instructions::Places,
+    code_writer: arch::shortcuts::CodeWriter,
+}
+
+/// The state that concerns the test and the real computer, and that programs never see.
+#[derive(Default)]
+struct HostState {
+    guest: host::guest::Guest,
+    memory_watch: host::computer::MemoryWatch,
+    warm_starts: host::warm_starts::WarmStarts,
+    /// The texts of [`Output::Unsupported`] and [`Output::UsesTemporary`] so far.
+    reported: BTreeSet<String>,
+    sampling: host::instance::samples::Sampling,
+}
+
 struct Kernel {
     runner: Runner,
     /// The memory of the running process.
@@ -143,39 +196,16 @@ struct Kernel {
     processes: calls::processes::Processes,
     /// The layout of `memory`.
     space: calls::address_space::AddressSpace,
-    segments: calls::shared_memory::Segments,
-    semaphores: calls::semaphores::Sets,
+    ipc: Ipc,
     descriptors: calls::descriptors::Descriptors,
     console: calls::console::Console,
     network: network::Network,
-    unix_names: network::unix::Names,
     files: files::Files,
     faults: calls::conditions::HostFaults,
-    guest: host::guest::Guest,
-    debugger: debug::debugger::Debugger,
-    breakpoints: debug::breakpoints::Breakpoints,
-    memory_watch: host::computer::MemoryWatch,
-    warm_starts: host::warm_starts::WarmStarts,
-    random_places: arch::random_instructions::Places,
-    /// Those that the test knows of.
-    endless_loops: Vec<EndlessLoop>,
-    /// The texts of [`Output::Unsupported`] and [`Output::UsesTemporary`] so far.
-    reported: BTreeSet<String>,
-    /// The ticks before the last search for a loop, or 0 if that found one. It depends on real time, but changes no result.
-    futile_ticks: u64,
-    code_writer: arch::shortcuts::CodeWriter,
-    sampling: host::instance::samples::Sampling,
-    /// See [`pace`].
-    counted_streaks: u32,
-    /// The stack pointers of the readings of a clock after which [`timed_loops`] found ordinary code.
-    ordinary_places: std::collections::BTreeSet<u64>,
-    /// Number of calls in this event.
-    calls: u32,
-    /// Number of calls that have started or ended a program, since the last [`Step`].
-    costly_calls: u32,
-    /// Whether this event has [`Input::DeferThreads`].
-    defers_threads: bool,
-    busy: pacing::busy_loops::BusyEvents,
+    host: HostState,
+    code: Code,
+    pacing: Pacing,
+    event: Event,
     ending: Option<Ending>,
 }
 
@@ -192,31 +222,21 @@ impl Kernel {
             threads: calls::threads::Threads::default(),
             processes: calls::processes::Processes::default(),
             space: calls::address_space::AddressSpace::default(),
-            segments: calls::shared_memory::Segments::default(),
-            semaphores: calls::semaphores::Sets::default(),
+            ipc: Ipc::default(),
             descriptors: calls::descriptors::Descriptors::default(),
             console: calls::console::Console::default(),
             network: network::Network::new(&boot),
-            unix_names: network::unix::Names::default(),
             files: files::Files::new(),
             faults: calls::conditions::HostFaults::default(),
-            guest: host::guest::Guest::default(),
-            debugger: debug::debugger::Debugger::default(),
-            breakpoints: debug::breakpoints::Breakpoints::default(),
-            memory_watch: host::computer::MemoryWatch::default(),
-            warm_starts: host::warm_starts::WarmStarts::default(),
-            random_places: arch::random_instructions::Places::new(),
-            endless_loops: Vec::new(),
-            reported: BTreeSet::new(),
-            futile_ticks: 0,
-            code_writer: arch::shortcuts::CodeWriter::default(),
-            sampling: host::instance::samples::Sampling::default(),
-            counted_streaks: 0,
-            ordinary_places: std::collections::BTreeSet::new(),
-            calls: 0,
-            costly_calls: 0,
-            defers_threads: false,
-            busy: pacing::busy_loops::BusyEvents::default(),
+            host: HostState::default(),
+            code: Code {
+                debugger: debug::debugger::Debugger::default(),
+                breakpoints: debug::breakpoints::Breakpoints::default(),
+                random_places: arch::random_instructions::Places::new(),
+                code_writer: arch::shortcuts::CodeWriter::default(),
+            },
+            pacing: Pacing::default(),
+            event: Event::default(),
             ending: None,
             boot,
         }
@@ -242,14 +262,14 @@ impl Kernel {
         self.set_clocks(clocks);
         // Decisions depend on the time of the event and not on earlier ones, which helps shrinking.
         self.choices = Random(Random(self.boot.seed ^ clocks.now).next());
-        self.calls = 0;
+        self.event.calls = 0;
         self.processes.jobs.denials.clear();
         for input in inputs {
             match input {
                 Input::Packet(packet) => self.receive_from_peer(packet),
                 Input::Conditions(conditions) => self.set_conditions(conditions),
                 Input::ResetConnections(peer) => self.reset_connections(peer),
-                Input::DeferThreads => self.defers_threads = true,
+                Input::DeferThreads => self.event.defers_threads = true,
                 Input::Acknowledge => self.flush_acknowledgements(),
                 Input::InterruptByStop => self.interrupt_threads_by_stop(),
                 Input::Measure => self.report_usage(),
@@ -274,19 +294,19 @@ impl Kernel {
             }
         }
         self.files.begin_event();
-        if std::mem::take(&mut self.defers_threads) && self.ending.is_none() {
+        if std::mem::take(&mut self.event.defers_threads) && self.ending.is_none() {
             return self.end_event_without_threads();
         }
         self.expire_timers();
         self.complete_due_requests();
         self.answer_slow_queries();
         self.run_threads();
-        if self.calls > 0 && self.threads.wake(Wait::Idle) {
+        if self.event.calls > 0 && self.threads.wake(Wait::Idle) {
             self.run_threads();
         }
         // These timers come last, so that an acknowledgement can travel with the program's answer.
         let network_due = self.run_network_timers();
-        if self.calls > 0 {
+        if self.event.calls > 0 {
             self.record_mapped_writes();
             self.publish_mapped_writes();
         }
@@ -309,23 +329,24 @@ impl Kernel {
             return Step { now: self.clocks.now, outputs, ending: self.ending, ..Step::default() };
         }
         let mut due = self.handle_event(clocks, inputs);
-        let mut calls = self.calls;
+        let mut calls = self.event.calls;
         while due < horizon && OUTPUTS.with_borrow(Vec::is_empty) && !self.processes.has_freed_host
         {
             due = self.handle_event(Clocks { now: due, ..clocks }, Vec::new());
-            calls = calls.saturating_add(self.calls);
+            calls = calls.saturating_add(self.event.calls);
         }
         let wake_at = (due != NEVER).then_some(due);
         let mut outputs = OUTPUTS.take();
         outputs.append(&mut self.processes.late_outputs);
-        let calls = calls.saturating_add(std::mem::take(&mut self.costly_calls) * COSTLY_CALL);
+        let calls =
+            calls.saturating_add(std::mem::take(&mut self.event.costly_calls) * COSTLY_CALL);
         let printer = std::mem::take(&mut self.processes.printer);
         Step { now: self.clocks.now, outputs, wake_at, ending: self.ending, calls, printer }
     }
 
     /// Reports once that the run has no verdict. The reason follows the node's name.
     fn report_unsupported(&mut self, reason: String) {
-        if self.reported.insert(reason.clone()) {
+        if self.host.reported.insert(reason.clone()) {
             emit(Output::Unsupported(reason));
         }
     }

@@ -1,7 +1,6 @@
 //! Hands the kernel's recordings and packets to the simulator, when it captures a run for gdb or Wireshark.
 
-use schism::NodeId;
-use schism::{Io, Node};
+use schism::{Io, Node, NodeId};
 use schism_linux_kernel::{DebugOptions, Header, Machine, Packet, Recording, SegmentKind};
 use schism_simulator::{DebugRequest, IpPacket, NewMachines, RecordedMachine, TcpFields};
 

@@ -19,8 +19,7 @@ use schism_linux_kernel::{
     Boot, Clocks, Ending, ErrorExit, FACT_FILE, Input, Machine, Nanoseconds, Output, Packet, Step,
     Survivors,
 };
-use schism_linux_types::address_of;
-use schism_linux_types::without_colours;
+use schism_linux_types::{address_of, without_colours};
 use schism_recording::trace::Panic;
 use schism_reference::fact::ReportedFact;
 use std::collections::BTreeMap;
@@ -123,6 +122,16 @@ pub struct Launch<'a> {
     pub unsupported: Arc<OnceLock<String>>,
 }
 
+/// The differences between the machine's times and those of its node.
+struct TimeOffsets {
+    /// The time that the program takes to start. The first event uses it up.
+    start_time: Nanoseconds,
+    /// See [`NodeMachine::allow_lead`].
+    lead: Nanoseconds,
+    /// See [`NodeMachine::offset_wall_clock`].
+    wall_offset: Nanoseconds,
+}
+
 /// The machine of one life of a node. Its methods end the run by a panic, which the simulator catches.
 pub struct NodeMachine {
     id: NodeId,
@@ -146,14 +155,9 @@ pub struct NodeMachine {
     unsupported: Arc<OnceLock<String>>,
     was_empty: bool,
     is_prepared: bool,
-    /// The time that the program takes to start. The first event uses it up.
-    start_time: Nanoseconds,
+    offsets: TimeOffsets,
     /// The delay after which a supervisor restarts the program if it exits.
     restart_after: Option<Duration>,
-    /// See [`NodeMachine::allow_lead`].
-    lead: Nanoseconds,
-    /// See [`NodeMachine::offset_wall_clock`].
-    wall_offset: Nanoseconds,
     /// The text of the first [`Output::Spins`], with the node's name.
     slowed_computation: Option<String>,
     /// Whether an injected fault has delayed the program during its grace period.
@@ -309,11 +313,13 @@ impl NodeMachine {
             was_empty,
             is_prepared: io.notes::<Uptime>().is_prepared_elsewhere
                 && boot.survivors.has_overlay_files(),
-            // Real machines never start at once, so ids and seeds from their clocks differ.
-            start_time: 1000 * Nanoseconds::from(id.0) + io.seed() % 1000,
+            offsets: TimeOffsets {
+                // Real machines never start at once, so ids and seeds from their clocks differ.
+                start_time: 1000 * Nanoseconds::from(id.0) + io.seed() % 1000,
+                lead: 0,
+                wall_offset: 0,
+            },
             restart_after: None,
-            lead: 0,
-            wall_offset: 0,
             slowed_computation: None,
             is_stop_delayed: false,
         }
@@ -323,12 +329,12 @@ impl NodeMachine {
     /// of threads that sleep for microseconds. No message may take less time: then the run equals one in which
     /// the timers were punctual, and some messages a little faster or slower.
     pub const fn allow_lead(&mut self, lead: Duration) {
-        self.lead = lead.as_nanos() as Nanoseconds;
+        self.offsets.lead = lead.as_nanos() as Nanoseconds;
     }
 
     /// Lets the machine's wall clock be ahead of the node's by this time.
     pub const fn offset_wall_clock(&mut self, offset: Duration) {
-        self.wall_offset = offset.as_nanos() as Nanoseconds;
+        self.offsets.wall_offset = offset.as_nanos() as Nanoseconds;
     }
 
     /// Sets the nodes whose names do not resolve from the next event on.
@@ -374,7 +380,7 @@ impl NodeMachine {
         let was_deferred = self.wake_up.is_pending;
 
         let deferred_until =
-            self.wake_up.defer(input.as_ref(), now, io).filter(|_| self.start_time == 0);
+            self.wake_up.defer(input.as_ref(), now, io).filter(|_| self.offsets.start_time == 0);
         let inputs: Vec<Input> = deferred_until
             .map(|_| Input::DeferThreads)
             .into_iter()
@@ -388,15 +394,15 @@ impl NodeMachine {
             .chain(input)
             .chain(WakeUp::acknowledgement(io))
             .collect();
-        let starts_program =
-            self.start_time > 0 || inputs.iter().any(|input| matches!(input, Input::Spawn(_)));
-        let jumped = (wall - now).saturating_add(self.wall_offset);
-        let clocks = Clocks { now: now + std::mem::take(&mut self.start_time), jumped };
+        let starts_program = self.offsets.start_time > 0
+            || inputs.iter().any(|input| matches!(input, Input::Spawn(_)));
+        let jumped = (wall - now).saturating_add(self.offsets.wall_offset);
+        let clocks = Clocks { now: now + std::mem::take(&mut self.offsets.start_time), jumped };
         io.host.unfinished_event = Some(now);
         if self.faults.last_until(quiet_until) {
             self.machine().run_ahead(quiet_until.0.saturating_mul(1000));
         }
-        let horizon = now + self.lead;
+        let horizon = now + self.offsets.lead;
         let mut step = self.machine().run_until(clocks, &inputs, horizon);
         if let Some(until) = deferred_until {
             // A timer that has expired during a pause still waits for the node.

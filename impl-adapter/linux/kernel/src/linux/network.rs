@@ -74,7 +74,7 @@ impl Network {
     ) -> Connection {
         self.last_tag += 1;
         let mut connection = Connection::new(local, peer, self.last_tag, peer_tag);
-        connection.may_start_small = self.has_growing_buffers;
+        connection.sender.may_start_small = self.has_growing_buffers;
         connection.ack_policy = self.has_quick_acknowledgements.then(AckPolicy::default);
         if let Some(attempts) = &mut self.attempts {
             let server = if peer_tag == 0 { peer } else { local };
@@ -204,7 +204,7 @@ impl Kernel {
         let socket = self.descriptors.socket(id).ok()?;
         let SocketState::Stream(connection) = &mut socket.state else { return None };
         connection.now = self.clocks.now;
-        connection.has_nagle =
+        connection.nagle.has_nagle =
             self.faults.has_nagle() && !socket.options.is_on(libc::IPPROTO_TCP, libc::TCP_NODELAY);
         let result = change(connection, &mut self.choices);
         connection.assert_invariants();

@@ -117,7 +117,9 @@ impl Kernel {
                 Some(reboot) => self.clocks.now.saturating_sub(reboot).saturating_add(BOOT_TIME),
                 None => self.clocks.now.saturating_add(START_UPTIME),
             },
-            Clock::Process(id) => self.processes.all.get(&id).map_or(0, |process| process.cpu_time),
+            Clock::Process(id) => {
+                self.processes.all.get(&id).map_or(0, |process| process.times.cpu_time)
+            }
             Clock::Thread(id) => {
                 self.threads.all.iter().find(|thread| thread.id == id).map_or(0, |it| it.cpu_time)
             }
@@ -214,7 +216,7 @@ impl Kernel {
             return fail(libc::EFAULT);
         }
         let clock = flags.has(TimerFlags::ABSOLUTE).then_some(clock);
-        self.threads.current().follows_wall_clock = clock == Some(Clock::Wall);
+        self.threads.current().progress.follows_wall_clock = clock == Some(Clock::Wall);
         let result = self.wait(Wait::Time, self.read_timeout(time, clock)?);
         if matches!(result, Err(Interruption::Error(libc::EINTR))) && clock.is_none() {
             self.memory.write_optional(rest, Timespec::new(self.time_left()))?;

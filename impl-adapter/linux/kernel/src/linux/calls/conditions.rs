@@ -162,7 +162,7 @@ impl Kernel {
     pub(crate) fn dispatch_within_limits(&mut self, call: &Call) -> CallResult<u64> {
         self.check_arguments(call)?;
         let new = new_descriptors(call);
-        if new > 0 && self.threads.current().created.is_none() {
+        if new > 0 && self.threads.current().progress.created.is_none() {
             let open = || self.descriptors.count(self.descriptors.current);
             let limit = self.faults.conditions.descriptors.filter(|_| !self.descriptors.is_spared);
             if limit.is_some_and(|limit| open() + new > limit) {

@@ -217,9 +217,9 @@ impl Kernel {
         self.release_threads();
         self.leave_borrowed_memory()?;
         let process = self.processes.current();
-        process.executable = Some(Rc::clone(&executable.source));
-        process.arguments = invocation.arguments.clone().into();
-        process.environment = invocation.environment.clone().into();
+        process.program.executable = Some(Rc::clone(&executable.source));
+        process.program.arguments = invocation.arguments.clone().into();
+        process.program.environment = invocation.environment.clone().into();
         process.signals.reset_handlers();
         process.timers.remove_posix_timers();
         process.settings.reset_at_exec();

@@ -92,7 +92,7 @@ impl Kernel {
             return Ok(0);
         }
         let timeout = self.read_timeout(timeout, clock)?;
-        self.threads.current().follows_wall_clock = clock == Some(Clock::Wall);
+        self.threads.current().progress.follows_wall_clock = clock == Some(Clock::Wall);
         self.wait_restartably(Wait::Futex(self.futex_at(word), bits), timeout)?;
         fail(libc::ETIMEDOUT)
     }
@@ -109,21 +109,21 @@ impl Kernel {
 
     /// set_tid_address(2).
     pub(crate) fn sys_set_tid_address(&mut self, word: Pointer<u32>) -> CallResult<Id> {
-        self.threads.current().exit_futex = word;
+        self.threads.current().words.exit_futex = word;
         Ok(self.threads.current().id)
     }
 
     /// set_robust_list(2).
     pub(crate) fn sys_set_robust_list(&mut self, head: Pointer<u64>) -> CallResult {
-        self.threads.current().robust_list = head;
+        self.threads.current().words.robust_list = head;
         Ok(())
     }
 
     /// Wakes the threads that wait for one which has ended, or for its robust locks.
     pub(crate) fn release_futexes(&mut self, thread: &Thread) {
-        self.release_robust_locks(thread.id, thread.robust_list);
-        if self.memory.write(thread.exit_futex, 0).is_ok() {
-            self.wake_futex(thread.exit_futex, 1, ALL_BITS);
+        self.release_robust_locks(thread.id, thread.words.robust_list);
+        if self.memory.write(thread.words.exit_futex, 0).is_ok() {
+            self.wake_futex(thread.words.exit_futex, 1, ALL_BITS);
         }
     }
 

@@ -45,7 +45,7 @@ impl Kernel {
 
     /// A call that has transferred some bytes returns their number in place of an error.
     pub(crate) fn partial_result(&mut self, result: CallResult<usize>) -> CallResult<usize> {
-        match (result, self.threads.current().transferred) {
+        match (result, self.threads.current().progress.transferred) {
             (Err(Interruption::Error(_) | Interruption::Restart), count @ 1..) => Ok(count),
             (result, _) => result,
         }

@@ -284,7 +284,7 @@ impl Kernel {
         let bytes: Vec<u8> = words.iter().flat_map(bytes_of).chain(&facts).copied().collect();
         let stack = Pointer::new((start - bytes.len() as u64) / 16 * 16);
         self.memory.write_bytes(stack, &bytes)?;
-        self.processes.current().auxiliary_vector = facts.into();
+        self.processes.current().program.auxiliary_vector = facts.into();
         Ok(stack)
     }
 }

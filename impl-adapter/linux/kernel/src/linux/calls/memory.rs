@@ -356,7 +356,7 @@ impl Kernel {
                     return Ok(self.space.heap_end);
                 }
                 self.map_zeros(pages, PROT_READ | PROT_WRITE)?;
-                if self.guest.is_running() && pages.size() <= USUAL_HEAP_GROWTH {
+                if self.host.guest.is_running() && pages.size() <= USUAL_HEAP_GROWTH {
                     // One call is cheaper than a fault for each page. Linux before 5.14 refuses it.
                     let _ = self.memory.advise(pages, libc::MADV_POPULATE_WRITE);
                 }

@@ -177,7 +177,7 @@ impl Kernel {
         if flags.has(OpenFlags::NONBLOCKING) || self.pipe_end(id)?.has_met_peer(flags) {
             return Ok(descriptor);
         }
-        self.threads.current().created = Some(descriptor.0);
+        self.threads.current().progress.created = Some(descriptor.0);
         let result = self.wait_restartably(Wait::Object(id), NEVER);
         if matches!(result, Err(Interruption::Restart)) {
             self.sys_close(descriptor)?;
@@ -264,14 +264,15 @@ impl Kernel {
         }
         // A small write is never mixed with others.
         if pipe.room() > 0 && (data.len() > libc::PIPE_BUF || data.len() <= pipe.room()) {
-            let bytes = data.read(self.memory, self.threads.current().transferred, pipe.room())?;
+            let bytes =
+                data.read(self.memory, self.threads.current().progress.transferred, pipe.room())?;
             pipe.bytes.extend(&bytes);
-            self.threads.current().transferred += bytes.len();
+            self.threads.current().progress.transferred += bytes.len();
             self.notify_all(&pipe.readers, READABLE);
         }
         // `block` looks at the pipe, too.
         drop(pipe);
-        if self.threads.current().transferred == data.len() {
+        if self.threads.current().progress.transferred == data.len() {
             Ok(data.len())
         } else {
             self.block(id, NEVER)

@@ -113,7 +113,7 @@ impl Kernel {
 
     fn trigger(&mut self, id: ObjectId, watch: Watch, events: Events) {
         // Linux handles connections on several processors, so inputs that pile up have no fixed order.
-        let draw = self.defers_threads.then(|| self.choices.next() as usize);
+        let draw = self.event.defers_threads.then(|| self.choices.next() as usize);
         if watch.interest & events != 0
             && let Ok(queue) = self.queue(watch.epoll)
         {

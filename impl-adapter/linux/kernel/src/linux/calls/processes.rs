@@ -113,6 +113,32 @@ impl Change {
     }
 }
 
+/// What `execve` has given a process. A child inherits it.
+#[derive(Clone, Default)]
+pub(crate) struct Program {
+    pub executable: Option<Rc<Source>>,
+    pub arguments: Rc<[Vec<u8>]>,
+    pub environment: Rc<[Vec<u8>]>,
+    pub auxiliary_vector: Rc<[u8]>,
+}
+
+/// The age and the CPU time of a process.
+#[derive(Default)]
+pub(crate) struct Times {
+    /// The monotonic clock when it first ran.
+    pub started_at: Option<Nanoseconds>,
+    pub cpu_time: Nanoseconds,
+    /// That of the children for which it has waited.
+    pub children_cpu_time: Nanoseconds,
+}
+
+/// What [`diagnosis`](crate::linux::diagnosis) remembers to explain the end of a process.
+#[derive(Default)]
+pub(crate) struct Symptoms {
+    pub crash_signals: CrashSignals,
+    pub exit_context: ExitContext,
+}
+
 pub(crate) struct Process {
     pub id: Id,
     pub parent: Id,
@@ -120,24 +146,16 @@ pub(crate) struct Process {
     pub session: Id,
     /// The real process with its memory. After `vfork`, that is the one of its parent.
     pub host: Host,
-    pub executable: Option<Rc<Source>>,
-    pub arguments: Rc<[Vec<u8>]>,
-    pub environment: Rc<[Vec<u8>]>,
-    pub auxiliary_vector: Rc<[u8]>,
+    pub program: Program,
     /// The working directory, as programs see it.
     pub directory: PathBuf,
     pub settings: Settings,
     pub signals: ProcessSignals,
-    pub crash_signals: CrashSignals,
-    pub exit_context: ExitContext,
+    pub symptoms: Symptoms,
     /// Whether it may trace the threads of its parent.
     pub is_tracer: bool,
     pub timers: ProcessTimers,
-    /// The monotonic clock when it first ran.
-    pub started_at: Option<Nanoseconds>,
-    pub cpu_time: Nanoseconds,
-    /// That of the children for which it has waited.
-    pub children_cpu_time: Nanoseconds,
+    pub times: Times,
     /// The signal that its parent gets when it ends.
     exit_signal: i32,
     /// The last change, unless its parent has waited for it.
@@ -161,20 +179,14 @@ impl Process {
             group: id,
             session: INIT,
             host,
-            executable: None,
-            arguments: Rc::default(),
-            environment: Rc::default(),
-            auxiliary_vector: Rc::default(),
+            program: Program::default(),
             directory: directory.to_owned(),
             settings: Settings::default(),
             signals: ProcessSignals::default(),
-            crash_signals: CrashSignals::default(),
-            exit_context: ExitContext::default(),
+            symptoms: Symptoms::default(),
             is_tracer: false,
             timers: ProcessTimers::default(),
-            started_at: None,
-            cpu_time: 0,
-            children_cpu_time: 0,
+            times: Times::default(),
             exit_signal: libc::SIGCHLD,
             change: None,
             has_executed: false,
@@ -307,7 +319,7 @@ impl Kernel {
         let mut process = self.processes.all.remove(&old).expect("it waits for its start");
         process.id = id;
         process.group = id;
-        process.started_at = None;
+        process.times.started_at = None;
         process.host = self.runner.host();
         process.directory = directory.to_owned();
         let last_id = id.max(self.processes.last_id);
@@ -319,7 +331,7 @@ impl Kernel {
             if thread.id == old {
                 thread.id = id;
                 // libc keeps the id in this word.
-                thread.id_pointer = thread.exit_futex.cast();
+                thread.words.id_pointer = thread.words.exit_futex.cast();
             }
             if let Some(Wait::Futex(..)) = thread.wait {
                 // Its futex names the old host.
@@ -334,7 +346,7 @@ impl Kernel {
         self.descriptors.current = process;
         self.files.containers.current = self.processes.current().container;
         let now = self.read_clock(Clock::Monotonic);
-        self.processes.current().started_at.get_or_insert(now);
+        self.processes.current().times.started_at.get_or_insert(now);
         let host = self.processes.current().host;
         self.enter_host(host);
     }
@@ -427,7 +439,7 @@ impl Kernel {
         child_word: Pointer<Id>,
         storage: Pointer<u8>,
     ) -> CallResult<Id> {
-        if let Some(child) = self.threads.current().created {
+        if let Some(child) = self.threads.current().progress.created {
             return self.wait_for_vfork(child);
         }
         let is_thread = flags.has(CloneFlags::THREAD);
@@ -462,10 +474,10 @@ impl Kernel {
             thread.context.set_thread_pointer(storage)?;
         }
         if flags.has(CloneFlags::CHILD_SET_ID) {
-            thread.id_pointer = child_word;
+            thread.words.id_pointer = child_word;
         }
         if flags.has(CloneFlags::CHILD_CLEAR_ID) {
-            thread.exit_futex = child_word.cast();
+            thread.words.exit_futex = child_word.cast();
         }
         if !is_thread {
             self.copy_process(id, flags)?;
@@ -502,20 +514,14 @@ impl Kernel {
             id,
             parent: parent.id,
             host,
-            executable: parent.executable.clone(),
-            arguments: Rc::clone(&parent.arguments),
-            environment: Rc::clone(&parent.environment),
-            auxiliary_vector: Rc::clone(&parent.auxiliary_vector),
+            program: parent.program.clone(),
             directory: parent.directory.clone(),
             settings: parent.settings.for_child(),
             signals: parent.signals.for_child(),
-            crash_signals: CrashSignals::default(),
-            exit_context: ExitContext::default(),
+            symptoms: Symptoms::default(),
             is_tracer: flags.0 == TRACER_FLAGS,
             timers: ProcessTimers::default(),
-            started_at: None,
-            cpu_time: 0,
-            children_cpu_time: 0,
+            times: Times::default(),
             exit_signal: flags.0 & CloneFlags::EXIT_SIGNAL.0,
             change: None,
             has_executed: false,
@@ -528,7 +534,7 @@ impl Kernel {
     }
 
     fn wait_for_vfork(&mut self, child: Id) -> CallResult<Id> {
-        self.threads.current().created = Some(child);
+        self.threads.current().progress.created = Some(child);
         if self.processes.all.get(&child).is_some_and(|it| !it.has_executed && !it.has_ended()) {
             self.wait_despite_signals(Wait::Child(self.processes.current), NEVER)?;
         }
@@ -562,7 +568,7 @@ impl Kernel {
             self.ending = Some(ending);
             return;
         }
-        self.warm_starts.forget(id);
+        self.host.warm_starts.forget(id);
         self.release_threads();
         let threads: Vec<Thread> = self.threads.all.extract_if(.., |it| it.process == id).collect();
         threads.iter().for_each(|thread| self.release_futexes(thread));
@@ -664,12 +670,12 @@ impl Kernel {
             return Ok(None);
         };
         let id = child.id;
-        let cpu_time = child.cpu_time + child.children_cpu_time;
+        let cpu_time = child.times.cpu_time + child.times.children_cpu_time;
         self.memory.write_optional(usage, ResourceUsage::new(cpu_time))?;
         if !flags.has(WaitFlags::NO_WAIT) {
             if child.has_ended() {
                 self.processes.all.remove(&id);
-                self.processes.current().children_cpu_time += cpu_time;
+                self.processes.current().times.children_cpu_time += cpu_time;
             } else {
                 child.change = None;
             }

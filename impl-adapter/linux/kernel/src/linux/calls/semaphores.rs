@@ -151,7 +151,12 @@ impl Kernel {
         let size = usize::try_from(size).ok().filter(|size| *size <= SET_SIZE_MAX).ok_or(EINVAL)?;
         self.verify_new_key(key, flags.has(CreateFlags::CREATE | CreateFlags::EXCLUSIVE));
         let is_private = key == libc::IPC_PRIVATE;
-        match self.semaphores.by_id.iter().find(|(_, it)| it.description.key == key && !is_private)
+        match self
+            .ipc
+            .semaphores
+            .by_id
+            .iter()
+            .find(|(_, it)| it.description.key == key && !is_private)
         {
             Some(_) if flags.has(CreateFlags::CREATE | CreateFlags::EXCLUSIVE) => {
                 fail(libc::EEXIST)
@@ -174,9 +179,9 @@ impl Kernel {
                     adjustments: BTreeMap::new(),
                     requests: BTreeMap::new(),
                 };
-                self.semaphores.last_id += 1;
-                self.semaphores.by_id.insert(self.semaphores.last_id, set);
-                Ok(self.semaphores.last_id)
+                self.ipc.semaphores.last_id += 1;
+                self.ipc.semaphores.by_id.insert(self.ipc.semaphores.last_id, set);
+                Ok(self.ipc.semaphores.last_id)
             }
             _ => fail(EINVAL),
         }
@@ -198,7 +203,7 @@ impl Kernel {
         let timeout = self.read_timeout(timeout, None)?;
         let seconds = self.wall_seconds();
         let Thread { id: thread, process, .. } = *self.threads.current();
-        let set = self.semaphores.find(id)?;
+        let set = self.ipc.semaphores.find(id)?;
         if operations.iter().any(|it| usize::from(it.index) >= set.semaphores.len()) {
             return fail(libc::EFBIG);
         }
@@ -219,7 +224,7 @@ impl Kernel {
     /// Carries out the operations of waiting threads at once, as Linux does, so that none misses a value.
     fn serve_waiters(&mut self, id: i32) {
         let seconds = self.wall_seconds();
-        let Ok(set) = self.semaphores.find(id) else { return };
+        let Ok(set) = self.ipc.semaphores.find(id) else { return };
         let mut serve = |thread: &mut Thread| {
             let operations = set.requests.get(&thread.id).cloned().unwrap_or_default();
             match set.apply(thread.process, &operations, seconds) {
@@ -236,7 +241,7 @@ impl Kernel {
     /// Takes back the operations with `SEM_UNDO` of a process that has ended.
     pub(crate) fn undo_semaphores(&mut self, process: Id) {
         let mut changed = Vec::new();
-        for (id, set) in &mut self.semaphores.by_id {
+        for (id, set) in &mut self.ipc.semaphores.by_id {
             set.adjustments.retain(|&(owner, index), amount| {
                 if owner == process && *amount != 0 {
                     let value = (set.semaphores[index].value + *amount).clamp(0, VALUE_MAX);
@@ -261,7 +266,7 @@ impl Kernel {
             return unsupported("to list semaphores");
         }
         let memory = self.memory;
-        let set = self.semaphores.find(id)?;
+        let set = self.ipc.semaphores.find(id)?;
         let index = usize::try_from(index).ok().filter(|index| *index < set.semaphores.len());
         let index = index.ok_or(EINVAL);
         match command {
@@ -285,7 +290,7 @@ impl Kernel {
             }
             libc::IPC_STAT => memory.write(argument.cast(), set.description)?,
             libc::IPC_RMID => {
-                self.semaphores.by_id.remove(&id);
+                self.ipc.semaphores.by_id.remove(&id);
                 for thread in waiters(&mut self.threads.all, id) {
                     thread.finish_call(-libc::EIDRM as u64);
                 }
@@ -312,7 +317,7 @@ impl Kernel {
             return fail(ERANGE);
         }
         let (process, seconds) = (self.processes.current().id, self.wall_seconds());
-        let set = self.semaphores.find(id)?;
+        let set = self.ipc.semaphores.find(id)?;
         for &(index, value) in values {
             set.set_value(index, value, process);
         }

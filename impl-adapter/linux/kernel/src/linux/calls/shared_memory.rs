@@ -79,7 +79,7 @@ impl Kernel {
     ) -> CallResult<i32> {
         self.verify_new_key(key, flags.has(CreateFlags::CREATE | CreateFlags::EXCLUSIVE));
         let is_private = key == libc::IPC_PRIVATE;
-        let mut segments = self.segments.by_id.iter();
+        let mut segments = self.ipc.segments.by_id.iter();
         match segments.find(|(_, it)| it.description.key == key && !it.is_removed && !is_private) {
             Some(_) if flags.has(CreateFlags::CREATE | CreateFlags::EXCLUSIVE) => {
                 fail(libc::EEXIST)
@@ -102,9 +102,9 @@ impl Kernel {
                 };
                 let source = self.new_shared_memory(&format!("/SYSV{key:08x} (deleted)"));
                 let segment = Segment { description, file: file.into(), source, is_removed: false };
-                self.segments.last_id += 1;
-                self.segments.by_id.insert(self.segments.last_id, segment);
-                Ok(self.segments.last_id)
+                self.ipc.segments.last_id += 1;
+                self.ipc.segments.by_id.insert(self.ipc.segments.last_id, segment);
+                Ok(self.ipc.segments.last_id)
             }
             _ => fail(EINVAL),
         }
@@ -118,7 +118,7 @@ impl Kernel {
         flags: AttachFlags,
     ) -> CallResult<u64> {
         let seconds = self.wall_seconds();
-        let segment = self.segments.find(id)?;
+        let segment = self.ipc.segments.find(id)?;
         segment.description.attached = seconds;
         segment.description.last_user = self.processes.current().id;
         let size = segment.description.size;
@@ -147,7 +147,7 @@ impl Kernel {
                 && region.pages.start() == start.address() + region.offset
         };
         let parts: Vec<_> = self.space.regions().filter(is_part).map(|part| part.pages).collect();
-        let segment = self.segments.by_id.values_mut().find(|it| it.source.number == number);
+        let segment = self.ipc.segments.by_id.values_mut().find(|it| it.source.number == number);
         let segment = segment.filter(|_| !parts.is_empty()).ok_or(EINVAL)?;
         segment.description.detached = seconds;
         segment.description.last_user = self.processes.current().id;
@@ -171,7 +171,7 @@ impl Kernel {
             return unsupported("to list segments of shared memory");
         }
         let seconds = self.wall_seconds();
-        let segment = self.segments.find(id)?;
+        let segment = self.ipc.segments.find(id)?;
         let attachments = segment.attachments();
         let description = &mut segment.description;
         match command {

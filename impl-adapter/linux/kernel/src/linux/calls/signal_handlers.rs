@@ -93,7 +93,7 @@ impl Kernel {
     }
 
     fn enter_handler(&mut self, info: SignalInfo, fault: Option<Fault>) -> Option<()> {
-        self.processes.current().crash_signals.has_handled |=
+        self.processes.current().symptoms.crash_signals.has_handled |=
             crash_signal_name(info.signal).is_some();
         match self.push_frame(info, fault) {
             Ok(()) => Some(()),

@@ -46,7 +46,7 @@ impl Kernel {
     ) -> CallResult<usize> {
         if length == 0 {
             return Ok(0);
-        } else if self.threads.current().sync.is_some() {
+        } else if self.threads.current().progress.sync.is_some() {
             // The bytes are written, and the call has waited for `O_DSYNC`.
             return self.finish_synced_write();
         }
@@ -100,8 +100,8 @@ impl Kernel {
         }
         let result = self.write(target, Data::Kernel(&bytes), position, WriteFlags::NONE);
         let thread = self.threads.current();
-        let (count, result) = match (result, thread.transferred) {
-            (Err(wait), count) if thread.sync.is_some() => (count, Err(wait)),
+        let (count, result) = match (result, thread.progress.transferred) {
+            (Err(wait), count) if thread.progress.sync.is_some() => (count, Err(wait)),
             // Waiting for more room would let another reader of the pipe get the same bytes.
             (Ok(count), _) | (Err(Interruption::Wait(_)), count @ 1..) => (count, Ok(count)),
             (error, _) => return error,

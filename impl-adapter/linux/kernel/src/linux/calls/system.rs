@@ -132,8 +132,8 @@ impl Kernel {
     pub(crate) fn charge_cpu_time(&mut self, time: Nanoseconds) {
         self.threads.current().cpu_time += time;
         let process = self.processes.current();
-        process.cpu_time += time;
-        let (id, seconds) = (process.id, process.cpu_time / SECOND);
+        process.times.cpu_time += time;
+        let (id, seconds) = (process.id, process.times.cpu_time / SECOND);
         let limit = &mut process.settings.limits[libc::RLIMIT_CPU as usize];
         if seconds >= limit.soft {
             let signal = if seconds >= limit.hard { libc::SIGKILL } else { libc::SIGXCPU };
@@ -217,8 +217,8 @@ impl Kernel {
     ) -> CallResult {
         self.pace_reading();
         let time = match scope {
-            libc::RUSAGE_SELF => self.processes.current().cpu_time,
-            libc::RUSAGE_CHILDREN => self.processes.current().children_cpu_time,
+            libc::RUSAGE_SELF => self.processes.current().times.cpu_time,
+            libc::RUSAGE_CHILDREN => self.processes.current().times.children_cpu_time,
             libc::RUSAGE_THREAD => self.threads.current().cpu_time,
             _ => return fail(EINVAL),
         };
@@ -228,7 +228,7 @@ impl Kernel {
     /// times(2).
     pub(crate) fn sys_times(&mut self, result: Pointer<[u64; 4]>) -> CallResult<u64> {
         let process = self.processes.current();
-        let times = [process.cpu_time, 0, process.children_cpu_time, 0];
+        let times = [process.times.cpu_time, 0, process.times.children_cpu_time, 0];
         self.memory.write_optional(result, times.map(|time| time / CLOCK_TICK))?;
         Ok(self.read_clock(Clock::Monotonic) / CLOCK_TICK)
     }
@@ -266,7 +266,7 @@ impl Kernel {
                 self.memory.write(argument.cast(), process.settings.parent_death_signal)?;
             }
             GET_AUXV => {
-                let vector = &process.auxiliary_vector;
+                let vector = &process.program.auxiliary_vector;
                 self.memory.write_bytes(argument, &vector[..size.min(vector.len())])?;
                 return Ok(vector.len());
             }

@@ -49,6 +49,47 @@ pub(crate) enum Wait {
     Idle,
 }
 
+/// What the current call of a thread has done so far. It starts empty for each new call.
+#[derive(Default)]
+pub(crate) struct Progress {
+    /// Set as soon as the current call has waited.
+    pub deadline: Option<Nanoseconds>,
+    /// Whether the deadline is a time of day, which a jump of the wall clock can pass.
+    pub follows_wall_clock: bool,
+    /// The object for which the current call has waited. It stays open, even if its descriptor is closed.
+    pub held: Option<(Descriptor, ObjectId)>,
+    /// Number of bytes that the current call transferred before it waited.
+    pub transferred: usize,
+    /// The descriptor or the child that the current call created before it waited.
+    pub created: Option<i32>,
+    /// The sync for which the current call waits.
+    pub sync: Option<RunningSync>,
+}
+
+/// The places in the program's memory that the kernel updates when a thread starts and ends.
+pub(crate) struct UserWords {
+    /// The place where a new process finds its id.
+    pub id_pointer: Pointer<Id>,
+    /// The futex that announces the end of the thread.
+    pub exit_futex: Pointer<u32>,
+    /// The locks that the thread holds; see set_robust_list(2).
+    pub robust_list: Pointer<u64>,
+}
+
+/// The state with which [`pacing`](crate::linux::pacing) follows one thread.
+#[derive(Default)]
+pub(crate) struct ThreadPacing {
+    /// The time that it has spent in loops since its last call.
+    pub spin_time: Nanoseconds,
+    /// See [`Kernel::origin`].
+    pub origin: Option<[u64; 2]>,
+    pub pace: Pace,
+    pub timed_loop: TimedLoop,
+    pub activity: Activity,
+    /// Set while it is [preempted](crate::linux::pacing::stalls).
+    pub preempted_until: Option<Nanoseconds>,
+}
+
 pub(crate) struct Thread {
     pub id: Id,
     pub process: Id,
@@ -61,43 +102,19 @@ pub(crate) struct Thread {
     /// The call that is made again when the thread wakes.
     pub call: Option<Call>,
     pub wait: Option<Wait>,
-    /// Set as soon as the current call has waited.
-    pub deadline: Option<Nanoseconds>,
-    /// Whether the deadline is a time of day, which a jump of the wall clock can pass.
-    pub follows_wall_clock: bool,
-    /// The object for which the current call has waited. It stays open, even if its descriptor is closed.
-    pub held: Option<(Descriptor, ObjectId)>,
+    pub progress: Progress,
     /// Orders the threads by the start of their waits.
     pub ticket: u64,
-    /// Number of bytes that the current call transferred before it waited.
-    pub transferred: usize,
-    /// The descriptor or the child that the current call created before it waited.
-    pub created: Option<i32>,
-    /// The place where a new process finds its id.
-    pub id_pointer: Pointer<Id>,
-    /// The futex that announces the end of the thread.
-    pub exit_futex: Pointer<u32>,
-    /// The locks that the thread holds; see set_robust_list(2).
-    pub robust_list: Pointer<u64>,
+    pub words: UserWords,
     pub cpu_time: Nanoseconds,
-    /// The time that it has spent in loops since its last call.
-    pub spin_time: Nanoseconds,
-    /// See [`Kernel::origin`].
-    pub origin: Option<[u64; 2]>,
-    pub pace: Pace,
-    pub timed_loop: TimedLoop,
+    pub pacing: ThreadPacing,
     /// The file whose status its last call has asked for, if a real machine may have it in another state.
     pub doubtful_path: Option<Vec<u8>>,
-    pub activity: Activity,
     pub dealings: Dealings,
-    /// The sync for which the current call waits.
-    pub sync: Option<RunningSync>,
     /// Whether the thread belongs to the test, like its client, and not to the service.
     pub is_spared: bool,
     /// Whether a signal has stopped its process.
     pub is_stopped: bool,
-    /// Set while it is [preempted](crate::linux::pacing::stalls).
-    pub preempted_until: Option<Nanoseconds>,
 }
 
 impl Thread {
@@ -112,32 +129,24 @@ impl Thread {
             scheduling: Scheduling::DEFAULT,
             call: None,
             wait: None,
-            deadline: None,
-            follows_wall_clock: false,
-            held: None,
+            progress: Progress::default(),
             ticket: 0,
-            transferred: 0,
-            created: None,
-            id_pointer: Pointer::NULL,
-            exit_futex: Pointer::NULL,
-            robust_list: Pointer::NULL,
+            words: UserWords {
+                id_pointer: Pointer::NULL,
+                exit_futex: Pointer::NULL,
+                robust_list: Pointer::NULL,
+            },
             cpu_time: 0,
-            spin_time: 0,
-            origin: None,
-            pace: Pace::default(),
-            timed_loop: TimedLoop::default(),
+            pacing: ThreadPacing::default(),
             doubtful_path: None,
-            activity: Activity::default(),
             dealings: Dealings::default(),
-            sync: None,
             is_spared: false,
             is_stopped: false,
-            preempted_until: None,
         }
     }
 
     pub(crate) const fn has_waited(&self) -> bool {
-        self.deadline.is_some()
+        self.progress.deadline.is_some()
     }
 
     /// Ends the current call, and wakes the thread.
@@ -150,7 +159,7 @@ impl Thread {
     /// Lets the thread sleep between two calls.
     pub(crate) const fn sleep_until(&mut self, deadline: Nanoseconds) {
         self.wait = Some(Wait::Time);
-        self.deadline = Some(deadline);
+        self.progress.deadline = Some(deadline);
     }
 
     /// Ends a call that fails with `EINTR` after its process was stopped, even without a handler; see signal(7).
@@ -163,9 +172,13 @@ impl Thread {
             | libc::SYS_semop
             | libc::SYS_semtimedop
             | libc::SYS_rt_sigtimedwait => true,
-            _ if self.sync.is_some() => false,
+            _ if self.progress.sync.is_some() => false,
             // Of the other objects, only sockets have timeouts.
-            _ => self.held.is_some() && self.deadline != Some(NEVER) && self.transferred == 0,
+            _ => {
+                self.progress.held.is_some()
+                    && self.progress.deadline != Some(NEVER)
+                    && self.progress.transferred == 0
+            }
         };
         if is_interrupted {
             self.finish_call(-libc::EINTR as u64);
@@ -173,7 +186,7 @@ impl Thread {
     }
 
     const fn due(&self) -> Nanoseconds {
-        match (self.preempted_until, self.wait, self.deadline) {
+        match (self.pacing.preempted_until, self.wait, self.progress.deadline) {
             _ if self.is_stopped => NEVER,
             (Some(until), ..) if self.signals.fatal.is_none() => until,
             (_, Some(_), Some(deadline)) => deadline,
@@ -228,8 +241,9 @@ impl Threads {
 
     /// Moves the deadlines that are times of day, after the wall clock has jumped ahead by `jump`.
     pub(crate) fn follow_wall_clock(&mut self, jump: i64) {
-        for thread in self.all.iter_mut().filter(|thread| thread.follows_wall_clock) {
-            thread.deadline = thread.deadline.map(|deadline| after_jump(deadline, jump));
+        for thread in self.all.iter_mut().filter(|thread| thread.progress.follows_wall_clock) {
+            thread.progress.deadline =
+                thread.progress.deadline.map(|deadline| after_jump(deadline, jump));
         }
     }
 
@@ -276,7 +290,7 @@ impl Kernel {
         thread.wait = None;
         self.descriptors.is_spared = thread.is_spared;
         let Thread { id, process, .. } = *thread;
-        let id_pointer = std::mem::replace(&mut thread.id_pointer, Pointer::NULL);
+        let id_pointer = std::mem::replace(&mut thread.words.id_pointer, Pointer::NULL);
         self.enter(process);
         // Linux ignores an invalid address, too.
         let _ = self.memory.write_optional(id_pointer, id);
@@ -294,8 +308,8 @@ impl Kernel {
             return false;
         }
         let id = self.threads.current().id;
-        self.descriptors.held = self.threads.current().held;
-        self.costly_calls +=
+        self.descriptors.held = self.threads.current().progress.held;
+        self.event.costly_calls +=
             u32::from(matches!(call.number, libc::SYS_execve | libc::SYS_exit_group));
         let result = self.dispatch_within_limits(&call);
         self.descriptors.held = None;
@@ -320,13 +334,13 @@ impl Kernel {
                 let thread = self.threads.current();
                 thread.wait = Some(wait);
                 thread.call = Some(call);
-                thread.pace = Pace::default();
-                thread.activity = Activity::waiting_since(self.clocks.now);
-                self.calls += 1;
+                thread.pacing.pace = Pace::default();
+                thread.pacing.activity = Activity::waiting_since(self.clocks.now);
+                self.event.calls += 1;
                 return false;
             }
             Err(Interruption::Gone) => {
-                self.calls += 1;
+                self.event.calls += 1;
                 return false;
             }
         };
@@ -334,7 +348,7 @@ impl Kernel {
         self.deliver_local_packets();
         let thread = self.threads.current();
         if call.number == libc::SYS_openat && self.boot.has(KernelBehaviour::QuickImports) {
-            thread.pace.note_open();
+            thread.pacing.pace.note_open();
         }
         let pause = self.pause_for_pace();
         self.count_activity(&call, result, pause.unwrap_or(0));
@@ -356,18 +370,19 @@ impl Kernel {
     fn hold_awaited_object(&mut self, call: &Call, wait: Wait) {
         let descriptor = Descriptor(call.arguments[0] as i32);
         if let Wait::Object(object) = wait
-            && self.threads.current().held.is_none()
+            && self.threads.current().progress.held.is_none()
             && self.descriptors.find(descriptor) == Ok(object)
         {
             self.descriptors.hold(object);
-            self.threads.current().held = Some((descriptor, object));
+            self.threads.current().progress.held = Some((descriptor, object));
         }
     }
 
     /// Frees the objects and robust locks of the running process's threads, before they end together.
     pub(crate) fn release_threads(&mut self) {
         let threads = self.threads.of(self.processes.current().id);
-        let held: Vec<_> = threads.map(|it| (it.id, it.robust_list, it.held.take())).collect();
+        let held: Vec<_> =
+            threads.map(|it| (it.id, it.words.robust_list, it.progress.held.take())).collect();
         for (id, robust_list, held) in held {
             self.release_robust_locks(id, robust_list);
             if let Some((_, object)) = held {
@@ -378,15 +393,10 @@ impl Kernel {
 
     /// Returns `None` if the thread loses its turn before it makes a call.
     fn run_until_call(&mut self) -> Option<Call> {
-        if let Some((_, object)) = self.threads.current().held.take() {
+        if let Some((_, object)) = self.threads.current().progress.held.take() {
             self.release(object);
         }
-        let thread = self.threads.current();
-        thread.deadline = None;
-        thread.follows_wall_clock = false;
-        thread.transferred = 0;
-        thread.created = None;
-        thread.sync = None;
+        self.threads.current().progress = Progress::default();
         loop {
             self.deliver_signals()?;
             match self.resume_and_charge()? {
@@ -398,14 +408,14 @@ impl Kernel {
                     return Some(Call::new(&registers));
                 }
                 Trap::ReadCounter => {
-                    self.warm_starts.note_draw(self.descriptors.current);
+                    self.host.warm_starts.note_draw(self.descriptors.current);
                     // The instruction cannot be repeated, so it gives the time at the end of the sleep.
                     let sleep = self.end_round(true);
                     let counter = self.read_counter() + sleep;
                     self.threads.current().context.registers.set_counter(counter);
                     self.pace_reading();
                     if sleep > 0 || self.pause_for_pace().is_some() {
-                        self.calls += 1;
+                        self.event.calls += 1;
                         return None;
                     }
                 }
@@ -421,18 +431,19 @@ impl Kernel {
 
     /// Like [`Kernel::resume_thread`]. The time for which a loop is paused counts as CPU time.
     fn resume_and_charge(&mut self) -> Option<Trap> {
-        let Thread { id, spin_time, .. } = *self.threads.current();
+        let Thread { id, pacing: ThreadPacing { spin_time, .. }, .. } = *self.threads.current();
         let trap = self.resume_thread();
-        let paused = self.threads.running().filter(|it| it.id == id && it.spin_time > spin_time);
+        let paused =
+            self.threads.running().filter(|it| it.id == id && it.pacing.spin_time > spin_time);
         if let Some(thread) = paused {
-            self.charge_cpu_time(thread.spin_time - spin_time);
+            self.charge_cpu_time(thread.pacing.spin_time - spin_time);
         }
         trap
     }
 
     /// Returns whether the current thread may go on.
     fn count_call(&mut self) -> bool {
-        self.calls += 1;
+        self.event.calls += 1;
         self.charge_cpu_time(CALL_TIME);
         self.has_calls_left() && !self.must_yield() && !self.threads.current().is_stopped
     }
@@ -473,12 +484,12 @@ impl Kernel {
         let now = self.clocks.now;
         let thread = self.threads.current();
         thread.ticket = ticket;
-        let deadline = *thread.deadline.get_or_insert(now.saturating_add(timeout));
+        let deadline = *thread.progress.deadline.get_or_insert(now.saturating_add(timeout));
         if deadline <= now { Ok(()) } else { Err(Interruption::Wait(wait)) }
     }
 
     /// The time until the wait of the current call ends.
     pub(crate) fn time_left(&mut self) -> Nanoseconds {
-        self.threads.current().deadline.unwrap_or(0).saturating_sub(self.clocks.now)
+        self.threads.current().progress.deadline.unwrap_or(0).saturating_sub(self.clocks.now)
     }
 }

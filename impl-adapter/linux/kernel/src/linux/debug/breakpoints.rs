@@ -41,7 +41,7 @@ impl Kernel {
     /// Notes the file of a new region of code. Returns the copy with probes, if that is to be mapped.
     pub(crate) fn probed_copy(&mut self, region: &Region, file: &File) -> Option<File> {
         let (number, id) = (region.source.as_ref()?.number, file_id(file)?);
-        self.breakpoints.files.insert(number, id);
+        self.code.breakpoints.files.insert(number, id);
         if !self.threads.running().is_some_and(|thread| thread.is_spared)
             && self.space.stalls.changes > 0
         {
@@ -55,7 +55,7 @@ impl Kernel {
         if region.offset < copy.code.start || is_too_long {
             return None;
         }
-        if let Entry::Vacant(entry) = self.breakpoints.probed.entry(number) {
+        if let Entry::Vacant(entry) = self.code.breakpoints.probed.entry(number) {
             entry.insert((copy.base, file.try_clone().ok()?));
         }
         File::open(&copy.path).ok()
@@ -64,7 +64,7 @@ impl Kernel {
     /// The place of an address in a file with probes, and the bytes that the program has there.
     fn unprobed_code<const N: usize>(&self, address: u64) -> Option<(u32, [u8; N])> {
         let region = self.space.region_at(Pointer::new(address))?;
-        let (base, file) = self.breakpoints.probed.get(&region.source.as_ref()?.number)?;
+        let (base, file) = self.code.breakpoints.probed.get(&region.source.as_ref()?.number)?;
         let (offset, mut code) = (region.offset + (address - region.pages.start()), [0; N]);
         file.read_exact_at(&mut code, offset).ok().map(|()| (base + offset as u32, code))
     }
@@ -146,14 +146,15 @@ impl Kernel {
             self.write_code(Pointer::new(address), &code[1..]).ok()?;
         }
         self.threads.current().context.registers.set_pc(address);
-        self.breakpoints.reached.push(before + 1);
+        self.code.breakpoints.reached.push(before + 1);
         Some(())
     }
 
     /// The address and the place of each point of the present stalls in a region.
     fn stall_places_in(&self, region: &Region) -> Vec<(u64, Option<u32>)> {
-        let file = region.source.as_ref().and_then(|it| self.breakpoints.files.get(&it.number));
-        match self.breakpoints.stalls.points() {
+        let file =
+            region.source.as_ref().and_then(|it| self.code.breakpoints.files.get(&it.number));
+        match self.code.breakpoints.stalls.points() {
             _ if region.protection & libc::PROT_EXEC == 0 => Vec::new(),
             StallPoints::Monitors(_) => {
                 self.find_monitors(region).into_iter().map(|it| (it, None)).collect()
@@ -223,7 +224,7 @@ impl Kernel {
 
     /// Gives the running process the breakpoints of the present stalls, before the current thread runs.
     pub(crate) fn arm_stalls(&mut self) {
-        let changes = self.breakpoints.stalls.changes;
+        let changes = self.code.breakpoints.stalls.changes;
         if changes == 0 || self.threads.current().is_spared {
             return;
         }

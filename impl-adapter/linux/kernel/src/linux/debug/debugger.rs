@@ -11,7 +11,7 @@ use crate::linux::arch::BREAKPOINT;
 use crate::linux::arch::instructions::{INSTRUCTION_SIZE_MAX, faulting_access};
 use crate::linux::calls::address_space::Region;
 use crate::linux::calls::arguments::Call;
-use crate::linux::calls::processes::{Id, Process};
+use crate::linux::calls::processes::{Id, Process, Program};
 use crate::linux::calls::threads::Thread;
 use crate::linux::host::instance::DebugChannel;
 use crate::linux::{Kernel, OUTPUTS};
@@ -76,19 +76,19 @@ impl Kernel {
     }
 
     pub(crate) fn pass_point(&mut self, kind: PointKind) {
-        if !self.debugger.is_attached {
+        if !self.code.debugger.is_attached {
             return;
         }
         let running = self.threads.running().filter(|_| kind != PointKind::Idle);
         let (process, thread) = running.map_or((0, 0), |it| (it.process, it.id));
         let address = running.map(|thread| thread.context.registers.pc());
-        self.debugger.points += 1;
-        self.debugger.traps_since_point = 0;
-        let traps = &self.debugger.traps;
+        self.code.debugger.points += 1;
+        self.code.debugger.traps_since_point = 0;
+        let traps = &self.code.debugger.traps;
         let point = Point { kind, process, thread };
         let Some(debugged) = traps.process else { return self.log_point(point) };
         let address = address.filter(|_| kind == PointKind::Code && process == debugged);
-        let is_due = traps.point == Some(self.debugger.points - 1)
+        let is_due = traps.point == Some(self.code.debugger.points - 1)
             || traps.steps.is_some_and(|(stepping, _)| stepping == thread)
             || address.is_some_and(|address| traps.breakpoints.contains(&address));
         if is_due || !traps.watches.is_empty() {
@@ -103,16 +103,18 @@ impl Kernel {
 
     fn log_point(&mut self, point: Point) {
         let is_tool = self.current_tool().is_some();
-        let Debugger { log, logged, .. } = &mut self.debugger;
+        let Debugger { log, logged, .. } = &mut self.code.debugger;
         logged.retain(|id, arguments| {
-            let is_same = |it: &Process| !it.has_ended() && Rc::ptr_eq(&it.arguments, arguments);
+            let is_same =
+                |it: &Process| !it.has_ended() && Rc::ptr_eq(&it.program.arguments, arguments);
             let goes_on = self.ending.is_none() && self.processes.all.get(id).is_some_and(is_same);
             if !goes_on {
                 log.push(LogEntry::Ended(*id));
             }
             goes_on
         });
-        if let Some(Process { id, arguments, .. }) = self.processes.all.get(&point.process)
+        if let Some(Process { id, program: Program { arguments, .. }, .. }) =
+            self.processes.all.get(&point.process)
             && logged.insert(*id, Rc::clone(arguments)).is_none()
         {
             let mut command = String::from_utf8_lossy(&arguments.join(&b' ')).into_owned();
@@ -142,18 +144,18 @@ impl Kernel {
 
     /// Reads the watched ranges again, and returns one that has changed.
     fn update_watched(&mut self) -> Option<Watch> {
-        let watches = &self.debugger.traps.watches;
+        let watches = &self.code.debugger.traps.watches;
         let new = watches.iter().map(|it| self.read_pages(it.address, it.length as usize));
         let new: Vec<Vec<u8>> = new.collect();
-        let mut pairs = watches.iter().zip(new.iter().zip(&self.debugger.contents));
+        let mut pairs = watches.iter().zip(new.iter().zip(&self.code.debugger.contents));
         let changed = pairs.find(|(watch, (new, old))| watch.on_write && new != old);
         let changed = changed.map(|(watch, _)| *watch);
-        self.debugger.contents = new;
+        self.code.debugger.contents = new;
         changed
     }
 
     pub(crate) fn is_debugged(&mut self) -> bool {
-        self.debugger.traps.process == Some(self.threads.current().process)
+        self.code.debugger.traps.process == Some(self.threads.current().process)
     }
 
     /// Resumes or steps the running thread, and stops for the debugger on the way.
@@ -163,8 +165,8 @@ impl Kernel {
                 break trap;
             }
             // The timer rarely hits a thread that traps all the time, but a spin loop ends only at a tick.
-            self.debugger.traps_since_point += 1;
-            let count = self.debugger.traps_since_point;
+            self.code.debugger.traps_since_point += 1;
+            let count = self.code.debugger.traps_since_point;
             if !is_step && count >= 256 && count.is_power_of_two() {
                 break Trap::Tick;
             }
@@ -176,7 +178,7 @@ impl Kernel {
 
     /// Returns `None` for a trap that concerns only the debugger.
     fn run_to_trap(&mut self, is_step: bool) -> Option<Trap> {
-        let (thread, traps) = (self.threads.current(), &self.debugger.traps);
+        let (thread, traps) = (self.threads.current(), &self.code.debugger.traps);
         let steps = traps.steps.filter(|(id, _)| *id == thread.id).map(|(_, count)| count);
         let is_at_breakpoint = traps.breakpoints.contains(&thread.context.registers.pc());
         let is_single = is_step || is_at_breakpoint || steps.is_some();
@@ -190,10 +192,10 @@ impl Kernel {
             trap = Trap::Step;
         }
         if matches!(trap, Trap::Step | Trap::Tick) {
-            self.debugger.steps += u64::from(steps.is_some());
+            self.code.debugger.steps += u64::from(steps.is_some());
             let address = self.threads.current().context.registers.pc();
-            if steps == Some(self.debugger.steps)
-                || self.debugger.traps.breakpoints.contains(&address)
+            if steps == Some(self.code.debugger.steps)
+                || self.code.debugger.traps.breakpoints.contains(&address)
             {
                 let (cause, address) = (StopCause::Instruction, Some(address));
                 self.stop(Stop { cause, address, ..Stop::default() });
@@ -203,22 +205,22 @@ impl Kernel {
     }
 
     fn insert_breakpoints(&mut self) {
-        for address in &self.debugger.traps.breakpoints {
+        for address in &self.code.debugger.traps.breakpoints {
             let place = Pointer::new(*address);
             // The code may not be loaded yet.
             let is_code = |it: &Region| it.protection & libc::PROT_EXEC != 0;
-            if !self.debugger.replaced.contains_key(address)
+            if !self.code.debugger.replaced.contains_key(address)
                 && self.space.region_at(place).is_some_and(is_code)
                 && let Ok(byte) = self.memory.read(place)
                 && self.write_code(place, &[BREAKPOINT]).is_ok()
             {
-                self.debugger.replaced.insert(*address, byte);
+                self.code.debugger.replaced.insert(*address, byte);
             }
         }
     }
 
     fn remove_breakpoints(&mut self) {
-        for (address, byte) in std::mem::take(&mut self.debugger.replaced) {
+        for (address, byte) in std::mem::take(&mut self.code.debugger.replaced) {
             // A compiler at run time may have replaced the code.
             if self.memory.read(Pointer::new(address)) == Ok(BREAKPOINT) {
                 self.write_code(Pointer::new(address), &[byte]).expect("it was written before");
@@ -229,14 +231,14 @@ impl Kernel {
     /// Moves the thread back if it has run into a breakpoint of the debugger, and returns whether it has.
     fn rewind_breakpoint(&mut self, trap: Trap) -> bool {
         let address = self.breakpoint_of(trap);
-        let own = address.filter(|address| self.debugger.replaced.contains_key(address));
+        let own = address.filter(|address| self.code.debugger.replaced.contains_key(address));
         own.inspect(|address| self.threads.current().context.registers.set_pc(*address)).is_some()
     }
 
     /// The pages of the watched ranges by their addresses, each with its usual protection and with the reduced one.
     fn watched_pages(&self) -> BTreeMap<u64, [i32; 2]> {
         let mut pages = BTreeMap::new();
-        for watch in &self.debugger.traps.watches {
+        for watch in &self.code.debugger.traps.watches {
             let addresses = watch.address / PAGE * PAGE..watch.address + watch.length;
             for page in addresses.step_by(PAGE as usize) {
                 if let Some(region) = self.space.region_at(Pointer::new(page)) {
@@ -288,16 +290,16 @@ impl Kernel {
                 && watch.address < address + size
                 && address < watch.address + watch.length + slack
         };
-        self.debugger.traps.watches.iter().copied().filter(is_accessed).collect()
+        self.code.debugger.traps.watches.iter().copied().filter(is_accessed).collect()
     }
 
     /// Responds to queries until the replay resumes the machine.
     fn stop(&mut self, stop: Stop) {
         self.remove_breakpoints();
-        let steps = std::mem::take(&mut self.debugger.steps);
-        let stop = Stop { point: self.debugger.points - 1, steps, ..stop };
+        let steps = std::mem::take(&mut self.code.debugger.steps);
+        let stop = Stop { point: self.code.debugger.points - 1, steps, ..stop };
         // After an error, the replay has ended, and this machine is about to be killed.
-        self.debugger.traps = self.serve_queries(stop).unwrap_or_default();
+        self.code.debugger.traps = self.serve_queries(stop).unwrap_or_default();
         self.update_watched();
     }
 
@@ -356,7 +358,7 @@ impl Kernel {
 
     fn describe_process(&mut self) -> ProcessState {
         let process = self.processes.current();
-        let auxiliary_vector = process.auxiliary_vector.to_vec();
+        let auxiliary_vector = process.program.auxiliary_vector.to_vec();
         let threads = self.threads.of(process.id).map(|thread| ThreadState {
             id: thread.id,
             name: name_of(thread),
@@ -383,12 +385,12 @@ impl Kernel {
     /// The executable and the libraries, by the paths that the program sees.
     fn find_code_files(&mut self, regions: &[Region]) -> BTreeMap<PathBuf, MappedFile> {
         // A lookup can have outputs, which the recorded run lacks.
-        let (outputs, reported) = (OUTPUTS.take(), self.reported.clone());
+        let (outputs, reported) = (OUTPUTS.take(), self.host.reported.clone());
         let code = regions.iter().filter(|region| region.protection & libc::PROT_EXEC != 0);
         let files = code.filter_map(|region| self.find_mapped_file(&region.source.as_ref()?.path));
         let files = files.map(|file| (file.path.clone(), file)).collect();
         OUTPUTS.set(outputs);
-        self.reported = reported;
+        self.host.reported = reported;
         files
     }
 

@@ -55,14 +55,14 @@ impl Kernel {
         let (signal, now) = (info.signal, self.clocks.now);
         if crash_signal_name(signal).is_none() {
             if let Some(process) = self.processes.all.get_mut(&receiver) {
-                process.exit_context.signals |= bit(signal);
+                process.symptoms.exit_context.signals |= bit(signal);
             }
             return;
         }
         let is_injected = info.code == libc::SI_KERNEL || self.is_command_of_test();
         let own_thread = self.threads.running().filter(|it| it.process == receiver).map(|it| it.id);
         let Some(process) = self.processes.all.get_mut(&receiver) else { return };
-        let signals = &mut process.crash_signals;
+        let signals = &mut process.symptoms.crash_signals;
         if is_injected {
             signals.injected = Some(signal);
         } else if let Some(thread) = own_thread
@@ -94,7 +94,7 @@ impl Kernel {
     fn find_crash(&mut self, ending: Ending) -> Option<Crash> {
         let (now, process) = (self.clocks.now, self.processes.current());
         let CrashSignals { has_handled, injected, raised } =
-            std::mem::take(&mut process.crash_signals);
+            std::mem::take(&mut process.symptoms.crash_signals);
         let raised = raised.filter(|raised| now <= raised.at + HANDLER_TIME);
         let fatal = match (ending, &raised) {
             (Ending::Signal(signal), _) if crash_signal_name(signal).is_none() => None,

@@ -37,7 +37,8 @@ pub(crate) struct ExitContext {
 impl Process {
     /// The name by which it was started, without directories.
     pub(crate) fn program_name(&self) -> String {
-        let name = self.arguments.first().and_then(|it| it.rsplit(|byte| *byte == b'/').next());
+        let name =
+            self.program.arguments.first().and_then(|it| it.rsplit(|byte| *byte == b'/').next());
         String::from_utf8_lossy(name.unwrap_or_default()).into_owned()
     }
 
@@ -46,7 +47,7 @@ impl Process {
     }
 
     fn has_received(&self, signal: i32) -> bool {
-        self.exit_context.signals & bit(signal) != 0
+        self.symptoms.exit_context.signals & bit(signal) != 0
     }
 
     /// A shell starts a job in the background with `SIGINT` ignored.
@@ -60,7 +61,8 @@ impl Kernel {
     pub(crate) fn keep_last_output(&mut self, bytes: &[u8]) {
         self.note_printer();
         let now = self.clocks.now;
-        let Ok(Process { exit_context: context, .. }) = self.processes.find(0) else { return };
+        let Ok(Process { symptoms, .. }) = self.processes.find(0) else { return };
+        let context = &mut symptoms.exit_context;
         if std::mem::replace(&mut context.printed_at, now) + PAUSE < now {
             context.output.clear();
         }
@@ -116,7 +118,7 @@ impl Kernel {
     /// Reports the running process, which is about to end, unless it is a short command of a shell.
     pub(crate) fn report_lost_process(&mut self, ending: Ending) {
         let (now, id) = (self.clocks.now, self.processes.current);
-        let context = &mut self.processes.current().exit_context;
+        let context = &mut self.processes.current().symptoms.exit_context;
         let mut output = Vec::from(std::mem::take(&mut context.output));
         if context.printed_at + OUTPUT_AGE_MAX < now {
             output.clear();
@@ -124,8 +126,8 @@ impl Kernel {
         let (found, circumstances) = (self.role_of(id), self.circumstances());
         let uptime = self.read_clock(Clock::Monotonic);
         let process = self.processes.current();
-        let has_lasted = process.started_at.is_some_and(|at| at + SECOND <= uptime);
-        let (program, arguments) = (process.program_name(), Rc::clone(&process.arguments));
+        let has_lasted = process.times.started_at.is_some_and(|at| at + SECOND <= uptime);
+        let (program, arguments) = (process.program_name(), Rc::clone(&process.program.arguments));
         let last_output = String::from_utf8_lossy(&output).into_owned();
         let role = found.unwrap_or(ProcessRole::Worker);
         let exit = ErrorExit { program, role, ending, last_output, has_lasted, circumstances };
@@ -143,7 +145,7 @@ impl Kernel {
     /// Called when the running process begins to listen. If the same command has failed before, that was no short
     /// command, but a server that a script has started again.
     pub(crate) fn report_failed_start(&mut self) {
-        let arguments = Rc::clone(&self.processes.current().arguments);
+        let arguments = Rc::clone(&self.processes.current().program.arguments);
         let commands = &mut self.processes.failed_commands;
         if let Some(index) = commands.iter().position(|(earlier, _)| *earlier == arguments) {
             self.processes.late_outputs.push(commands.remove(index).1);
@@ -167,8 +169,8 @@ impl Kernel {
             return helper;
         }
         let now = self.read_clock(Clock::Monotonic);
-        let is_lasting = process.started_at.is_some_and(|at| at + COMMAND_TIME_MAX <= now);
-        let file = |process: &Process| process.executable.as_ref().map(|it| it.number);
+        let is_lasting = process.times.started_at.is_some_and(|at| at + COMMAND_TIME_MAX <= now);
+        let file = |process: &Process| process.program.executable.as_ref().map(|it| it.number);
         let is_worker = |parent: &Process| {
             file(parent) == file(process)
                 || (process.ignores_interrupts() && !parent.ignores_interrupts())

@@ -33,7 +33,7 @@ fn mutex_owner(words: [u32; 10]) -> Option<Id> {
 
 fn awaited_futex(thread: &Thread) -> Option<Futex> {
     match thread.wait {
-        Some(Wait::Futex(futex, _)) if thread.deadline == Some(NEVER) => Some(futex),
+        Some(Wait::Futex(futex, _)) if thread.progress.deadline == Some(NEVER) => Some(futex),
         _ => None,
     }
 }
@@ -66,7 +66,7 @@ impl Kernel {
         if scope == SurveyScope::Resources {
             return Survey { resources: Some(self.count_resources()), ..survey };
         }
-        survey.busy_loops.clone_from(&self.busy.loops);
+        survey.busy_loops.clone_from(&self.pacing.busy.loops);
         if self.ending.is_some() {
             return survey;
         }
@@ -87,7 +87,8 @@ impl Kernel {
         let (mut shown, mut ended) = (BTreeSet::new(), BTreeSet::new());
         for thread in own() {
             let Some(Blocker::Owner(owner)) = blockers.get(&thread.id).copied() else { continue };
-            let is_long = self.clocks.now.saturating_sub(thread.activity.waits_since) >= LONG_WAIT;
+            let is_long =
+                self.clocks.now.saturating_sub(thread.pacing.activity.waits_since) >= LONG_WAIT;
             if is_long && self.threads.all.iter().all(|it| it.id != owner) && ended.insert(owner) {
                 survey.deadlocks.push(vec![thread.id]);
             }
@@ -117,7 +118,7 @@ impl Kernel {
         let futex = awaited_futex(thread)?;
         let [address, _, expected, ..] = thread.call?.arguments;
         let siblings = || self.threads.all.iter().filter(|it| it.process == thread.process);
-        if let Some(joined) = siblings().find(|it| it.exit_futex.address() == address) {
+        if let Some(joined) = siblings().find(|it| it.words.exit_futex.address() == address) {
             // musl gives all threads the same address.
             return (expected as Id == joined.id).then_some(Blocker::Joined(joined.id));
         } else if expected as u32 != CONTENDED {
@@ -159,7 +160,7 @@ impl Kernel {
     /// The only object that can end the wait of a thread.
     fn awaited_object(&self, thread: &Thread) -> Option<ObjectId> {
         let has_alarm = self.processes.all.get(&thread.process)?.timers.has_alarm();
-        match thread.wait.filter(|_| thread.deadline == Some(NEVER) && !has_alarm)? {
+        match thread.wait.filter(|_| thread.progress.deadline == Some(NEVER) && !has_alarm)? {
             Wait::Object(id) => Some(id),
             Wait::AnyObject => {
                 let polled = self.polled_descriptor(thread)?;

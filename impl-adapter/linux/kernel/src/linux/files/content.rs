@@ -137,12 +137,12 @@ impl Kernel {
         position: Position,
         flags: WriteFlags,
     ) -> CallResult<usize> {
-        if self.threads.current().sync.is_some() {
+        if self.threads.current().progress.sync.is_some() {
             return self.finish_synced_write();
         }
         let (count, scope) = self.write_without_sync(id, bytes, position, flags)?;
         if let Some(scope) = scope {
-            self.threads.current().transferred = count;
+            self.threads.current().progress.transferred = count;
             self.sync_after_write(scope)?;
         }
         Ok(count)
@@ -151,7 +151,7 @@ impl Kernel {
     /// Continues a write that has waited for its sync.
     pub(crate) fn finish_synced_write(&mut self) -> CallResult<usize> {
         self.sync(Scope::Other, &|_| Ok(()))?;
-        Ok(self.threads.current().transferred)
+        Ok(self.threads.current().progress.transferred)
     }
 
     /// Fails if a file may not grow to this length; see `RLIMIT_FSIZE` in getrlimit(2).

@@ -65,7 +65,7 @@ impl Kernel {
         mode: u32,
         restrictions: &Restrictions,
     ) -> CallResult<Descriptor> {
-        if let Some(descriptor) = self.threads.current().created {
+        if let Some(descriptor) = self.threads.current().progress.created {
             return self.wait_for_fifo(Descriptor(descriptor));
         }
         if flags.has(OpenFlags::PATH_ONLY) {

@@ -266,7 +266,7 @@ impl Kernel {
             let real = self.files.paths.overlay.real_path(&path);
             self.files.collect_file(as_path(&real), &path, &mut survivors, is_cut);
         }
-        let keys = self.segments.keys().chain(self.semaphores.keys());
+        let keys = self.ipc.segments.keys().chain(self.ipc.semaphores.keys());
         survivors.keys = keys.chain(self.boot.survivors.keys.iter().copied()).collect();
         survivors.keys.remove(&libc::IPC_PRIVATE);
         emit(Output::Survivors(Box::new(survivors)));
@@ -317,7 +317,7 @@ impl Kernel {
             && has_name()
         {
             let path = String::from_utf8_lossy(&file.path).into_owned();
-            if self.reported.insert(path.clone()) {
+            if self.host.reported.insert(path.clone()) {
                 emit(Output::UsesTemporary(path));
             }
         }

@@ -115,12 +115,13 @@ impl Kernel {
         scope: Scope,
         other: &dyn Fn(&mut Kernel) -> CallResult,
     ) -> CallResult {
-        let sync = self.threads.current().sync.take().unwrap_or_else(|| self.start_sync(scope));
-        self.threads.current().deadline = Some(self.next_look(&sync));
+        let sync =
+            self.threads.current().progress.sync.take().unwrap_or_else(|| self.start_sync(scope));
+        self.threads.current().progress.deadline = Some(self.next_look(&sync));
         match self.wait_despite_signals(sync.scope.file().map_or(Wait::Time, Wait::Object), 0) {
             Ok(()) => self.end_sync(&sync, other),
             wait => {
-                self.threads.current().sync = Some(sync);
+                self.threads.current().progress.sync = Some(sync);
                 wait
             }
         }

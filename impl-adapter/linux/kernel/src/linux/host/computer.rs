@@ -103,7 +103,7 @@ impl Kernel {
 
     /// Like [`Kernel::enforce_memory`], but it looks only from time to time.
     pub(crate) fn enforce_memory_at_call(&mut self) -> Option<()> {
-        let watch = &mut self.memory_watch;
+        let watch = &mut self.host.memory_watch;
         watch.calls = (watch.calls + 1) % CALLS_PER_LOOK;
         if watch.calls == 0 || watch.is_tight { self.enforce_memory() } else { Some(()) }
     }
@@ -117,12 +117,12 @@ impl Kernel {
         };
         let mapped = hosts.iter().map(|(_, space)| space.data_size()).sum::<u64>();
         if !is_large(mapped) {
-            self.memory_watch.is_tight = false;
+            self.host.memory_watch.is_tight = false;
             return Some(());
         }
         let used: Vec<u64> = hosts.iter().map(|(host, _)| touched_memory(host.id())).collect();
         let (own, all) = (used.last().copied().unwrap_or(0), used.iter().sum::<u64>());
-        self.memory_watch.is_tight = all > limit / 2;
+        self.host.memory_watch.is_tight = all > limit / 2;
         let size = format!("the machine has {} MiB", limit >> 20);
         if own > limit {
             let name = self.threads.current().name;

@@ -122,7 +122,7 @@ impl Kernel {
         for space in self.processes.spaces.values_mut().chain([&mut self.space]) {
             space.page_map = None;
         }
-        self.code_writer.close();
+        self.code.code_writer.close();
         for (host, space) in self.hosts() {
             self.runner.enter(host);
             advise_wiped_pages(self.memory, space, libc::MADV_KEEPONFORK)

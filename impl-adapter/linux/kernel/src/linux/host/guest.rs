@@ -100,10 +100,10 @@ impl Kernel {
             .and_then(|executable| self.replace_program(&executable, &invocation))
             .map_err(|_| "cannot load the executable of the test")?;
         let mut due = 0;
-        while !self.guest.is_loaded && due != NEVER {
+        while !self.host.guest.is_loaded && due != NEVER {
             due = self.handle_event(crate::Clocks { now: due, jumped: 0 }, Vec::new());
         }
-        if self.guest.is_loaded {
+        if self.host.guest.is_loaded {
             // Without shortcuts, the calls are only slower.
             let _ = self.shorten_calls_of_libc();
             return Ok(());
@@ -118,23 +118,24 @@ impl Kernel {
     /// Lets the loaded program call this function at the first event.
     pub(crate) fn start_guest(&mut self, main: u64) {
         self.adopt_first_process(Path::new(schism_linux_types::FOLDER));
-        self.guest.main = Some(main);
+        self.host.guest.main = Some(main);
         self.deliver_message(self.environment().join(&0));
     }
 
     pub(crate) fn deliver_message(&mut self, bytes: Vec<u8>) {
-        self.guest.messages.push_back(bytes);
+        self.host.guest.messages.push_back(bytes);
         self.threads.wake(Wait::Message);
     }
 
     /// [`guest::START`]. It fails in a program that a node has started.
     pub(crate) fn wait_for_start(&mut self) -> CallResult<u64> {
         if !self.threads.current().has_waited()
-            && std::mem::replace(&mut self.guest.is_loaded, true)
+            && std::mem::replace(&mut self.host.guest.is_loaded, true)
         {
             return fail(libc::ENOSYS);
         }
-        self.guest
+        self.host
+            .guest
             .main
             .map_or_else(|| self.wait_despite_signals(Wait::Message, NEVER).and(Ok(0)), Ok)
     }
@@ -145,12 +146,12 @@ impl Kernel {
         buffer: Pointer<u8>,
         capacity: usize,
     ) -> CallResult<usize> {
-        let Some(size) = self.guest.messages.front().map(Vec::len) else {
+        let Some(size) = self.host.guest.messages.front().map(Vec::len) else {
             return self.wait_restartably(Wait::Message, NEVER).and(Ok(0));
         };
         if size <= capacity {
             self.memory
-                .write_bytes(buffer, &self.guest.messages.pop_front().unwrap_or_default())?;
+                .write_bytes(buffer, &self.host.guest.messages.pop_front().unwrap_or_default())?;
         }
         Ok(size)
     }

@@ -422,7 +422,7 @@ fn serve_life(kernel: &mut Kernel, channel: &mut Channel<impl Read, impl Write>)
                 continue;
             }
             Request::Attach(traps) => {
-                (kernel.debugger.is_attached, kernel.debugger.traps) = (true, traps);
+                (kernel.code.debugger.is_attached, kernel.code.debugger.traps) = (true, traps);
                 continue;
             }
             Request::Reseed(seed) => {
@@ -431,7 +431,7 @@ fn serve_life(kernel: &mut Kernel, channel: &mut Channel<impl Read, impl Write>)
                 Step::default()
             }
             Request::Loops(loops) => {
-                kernel.endless_loops = loops;
+                kernel.pacing.endless_loops = loops;
                 continue;
             }
             Request::Freeze if !kernel.can_freeze() => {
@@ -495,11 +495,15 @@ fn send_step(
     if !uses.is_empty() {
         channel.add(&Reply::Files(uses, is_in_setup))?;
     }
-    if !kernel.debugger.log.is_empty() {
-        channel.add(&Reply::DebugLog(std::mem::take(&mut kernel.debugger.log)))?;
+    if !kernel.code.debugger.log.is_empty() {
+        channel.add(&Reply::DebugLog(std::mem::take(&mut kernel.code.debugger.log)))?;
     }
     let killed_hosts = std::mem::take(&mut kernel.processes.killed_hosts);
-    channel.send(&Reply::Step(step, killed_hosts, std::mem::take(&mut kernel.breakpoints.reached)))
+    channel.send(&Reply::Step(
+        step,
+        killed_hosts,
+        std::mem::take(&mut kernel.code.breakpoints.reached),
+    ))
 }
 
 /// Carries values, each after its length.

@@ -175,7 +175,7 @@ impl Kernel {
             Some(value) => mode.is_warm = value == b"warm",
             None => {}
         }
-        self.warm_starts.is_used |= mode.is_warm;
+        self.host.warm_starts.is_used |= mode.is_warm;
         let is_warm = mode.is_warm && self.boot.has(KernelBehaviour::WarmStarts);
         let interpreter =
             INTERPRETERS.iter().find(|it| is_warm && it.fits(executable, &invocation));
@@ -187,9 +187,9 @@ impl Kernel {
                 Some(image) => {
                     self.reseed_test(&watch);
                     self.continue_from(&image)?;
-                    self.warm_starts.images.push(image);
+                    self.host.warm_starts.images.push(image);
                 }
-                None => _ = self.warm_starts.watches.insert(id, watch),
+                None => _ = self.host.warm_starts.watches.insert(id, watch),
             }
         }
         Ok(())
@@ -242,7 +242,7 @@ impl Kernel {
 
     /// Removes the image of a start from the list. It is dropped if a file has changed at which it has looked.
     fn take_image(&mut self, inheritance: &Inheritance) -> Option<Image> {
-        let images = &mut self.warm_starts.images;
+        let images = &mut self.host.warm_starts.images;
         let image = images.remove(images.iter().position(|it| it.inheritance == *inheritance)?);
         if self.are_current(&image.stamps) {
             return Some(image);
@@ -253,25 +253,25 @@ impl Kernel {
 
     /// Looks at a call of the running thread before it is made. Returns `None` if the process has ended instead.
     pub(crate) fn watch_call(&mut self, call: &mut Call) -> Option<()> {
-        if !self.warm_starts.is_used {
+        if !self.host.warm_starts.is_used {
             return Some(());
         }
         let process = self.processes.current();
         let (id, mode) = (process.id, process.start_mode);
-        let is_overdue = process.cpu_time + process.children_cpu_time > REHEARSAL_MAX;
+        let is_overdue = process.times.cpu_time + process.times.children_cpu_time > REHEARSAL_MAX;
         self.translate_thread_id(call);
-        if mode.rehearsal.is_none() && !self.warm_starts.watches.contains_key(&id) {
+        if mode.rehearsal.is_none() && !self.host.warm_starts.watches.contains_key(&id) {
             return Some(());
         }
         let used = self.classify(call);
         let mut is_done = is_overdue || used == Use::Effect;
-        if let Some(mut watch) = self.warm_starts.watches.remove(&id) {
+        if let Some(mut watch) = self.host.warm_starts.watches.remove(&id) {
             if self.continues(&mut watch, &used) {
                 if call.number == libc::SYS_getpid && watch.has_own_ids && !watch.has_hook {
                     // OpenSSL takes a new seed if the pid has changed. So its first draw for the user is a call.
                     call.number = libc::SYS_getppid;
                 }
-                self.warm_starts.watches.insert(id, watch);
+                self.host.warm_starts.watches.insert(id, watch);
             } else if watch.has_hook && used != Use::Signal {
                 is_done = true;
                 self.reseed_test(&watch);
@@ -304,15 +304,15 @@ impl Kernel {
     }
 
     fn keep_image(&mut self, watch: Watch, call: Call) {
-        let images = &self.warm_starts.images;
+        let images = &self.host.warm_starts.images;
         // Another process may have been faster.
         if images.iter().all(|image| image.inheritance != watch.inheritance)
             && let Some(image) = self.make_image(watch, call)
         {
-            self.warm_starts.images.push(image);
+            self.host.warm_starts.images.push(image);
         }
-        if self.warm_starts.images.len() > IMAGES_MAX {
-            let oldest = self.warm_starts.images.remove(0);
+        if self.host.warm_starts.images.len() > IMAGES_MAX {
+            let oldest = self.host.warm_starts.images.remove(0);
             self.drop_image(&oldest);
         }
     }

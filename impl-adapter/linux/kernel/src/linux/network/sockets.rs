@@ -105,7 +105,7 @@ impl Socket {
     /// The number of bytes that the next read can return.
     pub(crate) fn unread(&self) -> usize {
         match &self.state {
-            SocketState::Stream(connection) => connection.incoming.len(),
+            SocketState::Stream(connection) => connection.receiver.incoming.len(),
             SocketState::Datagrams(mailbox) => mailbox.unread(),
             _ => 0,
         }
@@ -491,7 +491,7 @@ impl Kernel {
 
     /// close(2). With `SO_LINGER`, it waits until the peer has acknowledged everything; see socket(7).
     pub(crate) fn close_and_linger(&mut self, descriptor: Descriptor) -> CallResult {
-        let id = match self.threads.current().created {
+        let id = match self.threads.current().progress.created {
             Some(id) => id as ObjectId,
             None => {
                 let id = self.descriptors.find(descriptor)?;
@@ -504,7 +504,7 @@ impl Kernel {
         if socket.connection().is_none_or(|it| !it.is_orphan || it.unacknowledged() == 0) {
             return Ok(());
         }
-        if self.threads.current().created.replace(id as i32).is_none() {
+        if self.threads.current().progress.created.replace(id as i32).is_none() {
             self.with_connection(id, |connection, _| connection.ask_for_acknowledgement());
         }
         match self.wait(Wait::Object(id), timeout) {

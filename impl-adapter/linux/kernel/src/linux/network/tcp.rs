@@ -118,6 +118,55 @@ fn is_interim_response(bytes: &[u8]) -> bool {
         && bytes.windows(4).position(|it| it == b"\r\n\r\n") == Some(bytes.len() - 4)
 }
 
+/// The stream that this end writes.
+#[derive(Default)]
+pub(crate) struct Sender {
+    /// The segments that the peer has not acknowledged.
+    outgoing: VecDeque<Segment>,
+    /// The number of them that have been sent.
+    in_flight: usize,
+    written: u64,
+    acknowledged: u64,
+    peer_window_end: u64,
+    is_write_closed: bool,
+    was_full: bool,
+    last_gap: Option<u64>,
+    /// Whether the first write decides if the send buffer grows from [`FIRST_SEND_BUFFER`], and its decision.
+    pub may_start_small: bool,
+    starts_small: bool,
+}
+
+/// The stream that this end reads.
+#[derive(Default)]
+pub(crate) struct Receiver {
+    pub incoming: VecDeque<u8>,
+    /// Segments that arrived before an earlier one.
+    early: BTreeMap<u64, Vec<u8>>,
+    received: u64,
+    announced_window_end: u64,
+    is_read_closed: bool,
+    has_peer_finished: bool,
+}
+
+/// The state of Nagle's algorithm.
+pub(crate) struct Nagle {
+    /// Whether small writes may wait for an acknowledgement.
+    pub has_nagle: bool,
+    /// The end of such a wait, and the number of bytes that had been received when the last one timed out.
+    held_until: Nanoseconds,
+    received_at_flush: u64,
+}
+
+/// The times at which an end acknowledges, repeats and probes.
+struct Timers {
+    ack_at: Nanoseconds,
+    retry_at: Nanoseconds,
+    /// Since when the oldest unacknowledged segment waits.
+    waiting_since: Nanoseconds,
+    heard_at: Nanoseconds,
+    probes: u64,
+}
+
 pub(crate) struct Connection {
     pub local: SocketAddr,
     pub peer: SocketAddr,
@@ -135,48 +184,21 @@ pub(crate) struct Connection {
     pub is_orphan: bool,
     /// The number of earlier connections of this life between the same machines and to the same port.
     pub attempt: u32,
-    /// Whether the first write decides if the send buffer grows from [`FIRST_SEND_BUFFER`], and its decision.
-    pub may_start_small: bool,
-    starts_small: bool,
-    /// Whether small writes may wait for an acknowledgement.
-    pub has_nagle: bool,
-    /// The end of such a wait, and the number of bytes that had been received when the last one timed out.
-    held_until: Nanoseconds,
-    received_at_flush: u64,
+    pub nagle: Nagle,
     /// For an end that was accepted: the number of its replies, and of the bytes that it had received before the last.
     replies: Option<(u32, u64)>,
     /// The position after the last interim response.
     interim_end: u64,
 
-    /// The segments that the peer has not acknowledged.
-    outgoing: VecDeque<Segment>,
-    /// The number of them that have been sent.
-    in_flight: usize,
-    written: u64,
-    acknowledged: u64,
-    peer_window_end: u64,
-    is_write_closed: bool,
-    was_full: bool,
-    last_gap: Option<u64>,
+    pub sender: Sender,
 
-    pub incoming: VecDeque<u8>,
-    /// Segments that arrived before an earlier one.
-    early: BTreeMap<u64, Vec<u8>>,
-    received: u64,
-    announced_window_end: u64,
-    is_read_closed: bool,
-    has_peer_finished: bool,
+    pub receiver: Receiver,
 
     /// The thread that has written last.
     pub writer: Option<crate::linux::calls::processes::Id>,
     /// `None` in earlier versions of the kernel.
     pub ack_policy: Option<AckPolicy>,
-    ack_at: Nanoseconds,
-    retry_at: Nanoseconds,
-    /// Since when the oldest unacknowledged segment waits.
-    waiting_since: Nanoseconds,
-    heard_at: Nanoseconds,
-    probes: u64,
+    timers: Timers,
 }
 
 impl Connection {
@@ -194,34 +216,20 @@ impl Connection {
             changes: 0,
             is_orphan: false,
             attempt: 0,
-            may_start_small: false,
-            starts_small: false,
             interim_end: 0,
-            has_nagle: false,
-            held_until: NEVER,
-            received_at_flush: 0,
+            nagle: Nagle { has_nagle: false, held_until: NEVER, received_at_flush: 0 },
             replies: (peer_tag != 0).then_some((0, 0)),
-            outgoing: VecDeque::new(),
-            in_flight: 0,
-            written: 0,
-            acknowledged: 0,
-            peer_window_end: 0,
-            is_write_closed: false,
-            was_full: false,
-            last_gap: None,
-            incoming: VecDeque::new(),
-            early: BTreeMap::new(),
-            received: 0,
-            announced_window_end: 0,
-            is_read_closed: false,
-            has_peer_finished: false,
+            sender: Sender::default(),
+            receiver: Receiver::default(),
             writer: None,
             ack_policy: None,
-            ack_at: NEVER,
-            retry_at: NEVER,
-            waiting_since: 0,
-            heard_at: 0,
-            probes: 0,
+            timers: Timers {
+                ack_at: NEVER,
+                retry_at: NEVER,
+                waiting_since: 0,
+                heard_at: 0,
+                probes: 0,
+            },
         }
     }
 
@@ -245,21 +253,29 @@ impl Connection {
 
     /// Asserts what holds after each operation. It takes constant time.
     pub(crate) fn assert_invariants(&self) {
-        invariant!(self.in_flight <= self.outgoing.len(), "TCP counts a segment that it lacks");
-        if let Some(last) = self.outgoing.back() {
+        invariant!(
+            self.sender.in_flight <= self.sender.outgoing.len(),
+            "TCP counts a segment that it lacks"
+        );
+        if let Some(last) = self.sender.outgoing.back() {
             let end = last.position + last.bytes.len().max(1) as u64;
-            invariant!(end == self.written, "TCP's segments end before or after its stream");
+            invariant!(end == self.sender.written, "TCP's segments end before or after its stream");
             invariant!(self.phase == Phase::Open, "a connection that is not open has data to send");
-            invariant!(self.retry_at != NEVER, "TCP would never repeat unacknowledged data");
+            invariant!(self.timers.retry_at != NEVER, "TCP would never repeat unacknowledged data");
         }
-        let has_gap = self.early.first_key_value().is_none_or(|(first, _)| *first > self.received);
+        let has_gap = self
+            .receiver
+            .early
+            .first_key_value()
+            .is_none_or(|(first, _)| *first > self.receiver.received);
         invariant!(has_gap, "TCP withholds data that has arrived in order");
         invariant!(
-            self.is_read_closed || !self.has_peer_finished,
+            self.receiver.is_read_closed || !self.receiver.has_peer_finished,
             "a stream goes on after its end"
         );
         invariant!(
-            self.phase != Phase::Closed || (self.is_read_closed && self.is_write_closed),
+            self.phase != Phase::Closed
+                || (self.receiver.is_read_closed && self.sender.is_write_closed),
             "a closed connection can still be used"
         );
     }
@@ -272,22 +288,22 @@ impl Connection {
 
     pub(crate) fn events(&self) -> Events {
         let has_room = self.phase == Phase::Open && self.room() >= self.send_buffer() / 3;
-        events_if(!self.incoming.is_empty(), READABLE)
-            | events_if(self.is_read_closed, READABLE | READ_CLOSED)
-            | events_if(has_room || self.is_write_closed, WRITABLE)
-            | events_if(self.is_read_closed && self.is_write_closed, CLOSED)
+        events_if(!self.receiver.incoming.is_empty(), READABLE)
+            | events_if(self.receiver.is_read_closed, READABLE | READ_CLOSED)
+            | events_if(has_room || self.sender.is_write_closed, WRITABLE)
+            | events_if(self.receiver.is_read_closed && self.sender.is_write_closed, CLOSED)
             | events_if(self.error.is_some(), FAILED)
     }
 
     /// The number of written bytes that the peer has not acknowledged. The end counts as one.
     pub(crate) const fn unacknowledged(&self) -> usize {
-        (self.written - self.acknowledged) as usize
+        (self.sender.written - self.sender.acknowledged) as usize
     }
 
     const fn send_buffer(&self) -> usize {
         let (full, grown) =
-            (self.settings.send_buffer, FIRST_SEND_BUFFER + self.acknowledged as usize);
-        if self.starts_small && full == BUFFER_SIZE && grown < full { grown } else { full }
+            (self.settings.send_buffer, FIRST_SEND_BUFFER + self.sender.acknowledged as usize);
+        if self.sender.starts_small && full == BUFFER_SIZE && grown < full { grown } else { full }
     }
 
     pub(crate) const fn room(&self) -> usize {
@@ -296,12 +312,13 @@ impl Connection {
 
     fn notice_room(&mut self) {
         let has_room = self.events() & WRITABLE != 0;
-        self.changes |= events_if(self.was_full && has_room, WRITABLE);
-        self.was_full = !has_room;
+        self.changes |= events_if(self.sender.was_full && has_room, WRITABLE);
+        self.sender.was_full = !has_room;
     }
 
     fn window_end(&self) -> u64 {
-        self.received + self.settings.receive_buffer.saturating_sub(self.incoming.len()) as u64
+        self.receiver.received
+            + self.settings.receive_buffer.saturating_sub(self.receiver.incoming.len()) as u64
     }
 
     /// The peer is informed at once if its window lags behind by this number of bytes.
@@ -310,8 +327,8 @@ impl Connection {
     }
 
     fn send(&mut self, kind: SegmentKind, position: u64, bytes: Vec<u8>) {
-        let (received, window_end) = (self.received, self.window_end());
-        (self.ack_at, self.announced_window_end) = (NEVER, window_end);
+        let (received, window_end) = (self.receiver.received, self.window_end());
+        (self.timers.ack_at, self.receiver.announced_window_end) = (NEVER, window_end);
         if let Some(policy) = &mut self.ack_policy {
             policy.send(!bytes.is_empty(), self.now);
         }
@@ -345,19 +362,19 @@ impl Connection {
         if self.is_local() {
             self.signal(SegmentKind::Ack);
         } else {
-            self.ack_at = self.ack_at.min(self.now + delay);
+            self.timers.ack_at = self.timers.ack_at.min(self.now + delay);
         }
     }
 
     /// Sends a delayed acknowledgement now.
     pub(crate) fn flush_acknowledgement(&mut self) {
-        if self.ack_at != NEVER && self.phase == Phase::Open {
+        if self.timers.ack_at != NEVER && self.phase == Phase::Open {
             self.signal(SegmentKind::Ack);
         }
     }
 
     fn acknowledge_if_read(&mut self) {
-        if self.incoming.is_empty()
+        if self.receiver.incoming.is_empty()
             && self.ack_policy.as_ref().is_some_and(AckPolicy::is_due_after_read)
         {
             self.flush_acknowledgement();
@@ -371,7 +388,7 @@ impl Connection {
     }
 
     fn send_segment(&mut self, index: usize) {
-        let Segment { position, bytes, .. } = self.outgoing[index].clone();
+        let Segment { position, bytes, .. } = self.sender.outgoing[index].clone();
         self.send(
             if bytes.is_empty() { SegmentKind::Fin } else { SegmentKind::Data },
             position,
@@ -382,17 +399,22 @@ impl Connection {
     /// The time until which Nagle's algorithm holds the unsent data back. Linux delays its acknowledgements only while
     /// both ends take turns, and stops that after one has timed out.
     fn nagle_deadline(&self) -> Option<Nanoseconds> {
-        let takes_turns = self.acknowledged > 0 && self.received > self.received_at_flush;
-        let next = self.outgoing.get(self.in_flight).filter(|_| self.has_nagle && takes_turns)?;
-        let sent = self.outgoing.get(self.in_flight.checked_sub(1)?)?;
-        let size = sent.bytes.len().max((self.written - next.position) as usize);
+        let takes_turns =
+            self.sender.acknowledged > 0 && self.receiver.received > self.nagle.received_at_flush;
+        let next = self
+            .sender
+            .outgoing
+            .get(self.sender.in_flight)
+            .filter(|_| self.nagle.has_nagle && takes_turns)?;
+        let sent = self.sender.outgoing.get(self.sender.in_flight.checked_sub(1)?)?;
+        let size = sent.bytes.len().max((self.sender.written - next.position) as usize);
         let until = sent.written_at + acknowledgements::TIMEOUT;
-        (size < SEGMENT_SIZE && !self.is_write_closed && self.now < until).then_some(until)
+        (size < SEGMENT_SIZE && !self.sender.is_write_closed && self.now < until).then_some(until)
     }
 
     fn transmit(&mut self) {
         let deadline = self.nagle_deadline().unwrap_or(NEVER);
-        let was_held = std::mem::replace(&mut self.held_until, deadline) != NEVER;
+        let was_held = std::mem::replace(&mut self.nagle.held_until, deadline) != NEVER;
         let first = self.packets.len();
         if deadline == NEVER {
             self.send_within_window();
@@ -404,29 +426,30 @@ impl Connection {
     }
 
     fn send_within_window(&mut self) {
-        while let Some(segment) = self.outgoing.get_mut(self.in_flight) {
-            let window = self.peer_window_end.saturating_sub(segment.position) as usize;
+        while let Some(segment) = self.sender.outgoing.get_mut(self.sender.in_flight) {
+            let window = self.sender.peer_window_end.saturating_sub(segment.position) as usize;
             if segment.bytes.len() > window {
                 // Fill the window only with a whole frame, or if no acknowledgement will widen it.
-                if window == 0 || (window < SEGMENT_SIZE && self.in_flight > 0) {
+                if window == 0 || (window < SEGMENT_SIZE && self.sender.in_flight > 0) {
                     return;
                 }
                 let bytes = segment.bytes.split_off(window);
-                let rest = Segment { position: self.peer_window_end, bytes, ..*segment };
-                self.outgoing.insert(self.in_flight + 1, rest);
+                let rest = Segment { position: self.sender.peer_window_end, bytes, ..*segment };
+                self.sender.outgoing.insert(self.sender.in_flight + 1, rest);
             }
-            self.send_segment(self.in_flight);
+            self.send_segment(self.sender.in_flight);
             self.mark_reply();
-            self.in_flight += 1;
+            self.sender.in_flight += 1;
         }
     }
 
     /// Marks the last packet if it has the first data since a request has arrived.
     fn mark_reply(&mut self) {
-        let received = self.received - u64::from(self.has_peer_finished && self.received > 0);
+        let received = self.receiver.received
+            - u64::from(self.receiver.has_peer_finished && self.receiver.received > 0);
         if let Some((count, answered)) = &mut self.replies
             && let Some(packet) = self.packets.last_mut().filter(|it| it.has_data())
-            && self.outgoing[self.in_flight].position >= self.interim_end
+            && self.sender.outgoing[self.sender.in_flight].position >= self.interim_end
             && std::mem::replace(answered, received) < received
         {
             *count = count.saturating_add(1);
@@ -438,35 +461,40 @@ impl Connection {
         match self.phase {
             Phase::Connecting => self.signal(SegmentKind::Syn),
             Phase::Accepting => self.signal(SegmentKind::SynAck),
-            _ if self.in_flight == 0 => self.signal(SegmentKind::Probe),
-            _ => self.send_joined(self.in_flight),
+            _ if self.sender.in_flight == 0 => self.signal(SegmentKind::Probe),
+            _ => self.send_joined(self.sender.in_flight),
         }
     }
 
     /// Sends the first segments as one, like Linux, so that one packet repairs many losses.
     fn send_joined(&mut self, count: usize) {
         let mut bytes = Vec::new();
-        self.outgoing.range(..count).for_each(|segment| bytes.extend_from_slice(&segment.bytes));
+        self.sender
+            .outgoing
+            .range(..count)
+            .for_each(|segment| bytes.extend_from_slice(&segment.bytes));
         if !bytes.is_empty() {
-            self.send(SegmentKind::Data, self.outgoing[0].position, bytes);
+            self.send(SegmentKind::Data, self.sender.outgoing[0].position, bytes);
         }
-        if let Some(last) = count.checked_sub(1).filter(|it| self.outgoing[*it].bytes.is_empty()) {
+        if let Some(last) =
+            count.checked_sub(1).filter(|it| self.sender.outgoing[*it].bytes.is_empty())
+        {
             self.send_segment(last);
         }
     }
 
     fn restart_retries(&mut self) {
-        let is_done = self.phase == Phase::Open && self.outgoing.is_empty();
-        self.retry_at = if is_done { NEVER } else { self.now + RETRY_DELAY_MIN };
-        self.waiting_since = self.now;
+        let is_done = self.phase == Phase::Open && self.sender.outgoing.is_empty();
+        self.timers.retry_at = if is_done { NEVER } else { self.now + RETRY_DELAY_MIN };
+        self.timers.waiting_since = self.now;
     }
 
     fn enqueue(&mut self, bytes: &[u8]) {
         let segment =
-            Segment { position: self.written, bytes: bytes.to_vec(), written_at: self.now };
-        self.outgoing.push_back(segment);
-        self.written += bytes.len().max(1) as u64;
-        if self.retry_at == NEVER {
+            Segment { position: self.sender.written, bytes: bytes.to_vec(), written_at: self.now };
+        self.sender.outgoing.push_back(segment);
+        self.sender.written += bytes.len().max(1) as u64;
+        if self.timers.retry_at == NEVER {
             self.restart_retries();
         }
         self.transmit();
@@ -479,25 +507,27 @@ impl Connection {
         seed: u64,
         choices: &mut Random,
     ) -> Result<usize, Errno> {
-        if self.is_write_closed {
+        if self.sender.is_write_closed {
             return Err(self.error.take().unwrap_or(libc::EPIPE));
         }
-        if std::mem::take(&mut self.may_start_small) {
+        if std::mem::take(&mut self.sender.may_start_small) {
             // The other incarnations stand for a loopback, whose buffers are large from the start.
-            self.starts_small = !self.is_local() && Random(seed.rotate_left(17)).below(3) == 0;
+            self.sender.starts_small =
+                !self.is_local() && Random(seed.rotate_left(17)).below(3) == 0;
         }
         let count = bytes.len().min(self.room());
         if self.phase != Phase::Open || (count == 0 && !bytes.is_empty()) {
             return Err(libc::EAGAIN);
         }
         if is_interim_response(bytes) {
-            self.interim_end = self.written + bytes.len() as u64;
+            self.interim_end = self.sender.written + bytes.len() as u64;
         }
         let mut rest = &bytes[..count];
-        if let Some(size) = choose_split(seed, self.attempt, self.written, count.min(SEGMENT_SIZE))
+        if let Some(size) =
+            choose_split(seed, self.attempt, self.sender.written, count.min(SEGMENT_SIZE))
             && !self.is_local()
-            && !self.has_nagle
-            && self.written > 0
+            && !self.nagle.has_nagle
+            && self.sender.written > 0
         {
             self.enqueue(&rest[..size]);
             if let Some(packet) = self.packets.last_mut().filter(|it| it.size() == size) {
@@ -512,7 +542,7 @@ impl Connection {
             self.enqueue(segment);
             rest = after;
         }
-        if self.events() & WRITABLE == 0 && !std::mem::replace(&mut self.was_full, true) {
+        if self.events() & WRITABLE == 0 && !std::mem::replace(&mut self.sender.was_full, true) {
             self.ask_for_acknowledgement();
         }
         Ok(count)
@@ -520,19 +550,20 @@ impl Connection {
 
     /// Returns at most `limit` bytes, and none at the end of the stream.
     pub(crate) fn read(&mut self, limit: usize, peeks: bool) -> Result<Vec<u8>, Errno> {
-        if self.incoming.is_empty() && !self.has_peer_finished {
-            let error = self.error.take().or((!self.is_read_closed).then_some(libc::EAGAIN));
+        if self.receiver.incoming.is_empty() && !self.receiver.has_peer_finished {
+            let error =
+                self.error.take().or((!self.receiver.is_read_closed).then_some(libc::EAGAIN));
             return error.map_or(Ok(Vec::new()), Err);
         }
-        let count = limit.min(self.incoming.len());
-        let (front, back) = self.incoming.as_slices();
+        let count = limit.min(self.receiver.incoming.len());
+        let (front, back) = self.receiver.incoming.as_slices();
         let split = count.min(front.len());
         let bytes = [&front[..split], &back[..count - split]].concat();
         if !peeks {
-            self.incoming.drain(..count);
+            self.receiver.incoming.drain(..count);
             self.acknowledge_if_read();
             if self.phase == Phase::Open
-                && self.window_end() >= self.announced_window_end + self.window_step()
+                && self.window_end() >= self.receiver.announced_window_end + self.window_step()
             {
                 self.acknowledge_within(0);
             }
@@ -546,8 +577,8 @@ impl Connection {
             Phase::Closed => return Err(libc::ENOTCONN),
             Phase::Connecting | Phase::Accepting => self.end(Some(libc::ECONNRESET)),
             Phase::Open => {
-                self.is_read_closed |= reading;
-                if writing && !std::mem::replace(&mut self.is_write_closed, true) {
+                self.receiver.is_read_closed |= reading;
+                if writing && !std::mem::replace(&mut self.sender.is_write_closed, true) {
                     self.enqueue(&[]);
                 }
             }
@@ -557,8 +588,8 @@ impl Connection {
 
     /// The program closes its last descriptor. Unread data makes that a reset.
     pub(crate) fn close(&mut self, resets: bool) {
-        (self.is_orphan, self.heard_at) = (true, self.now);
-        if resets || !self.incoming.is_empty() {
+        (self.is_orphan, self.timers.heard_at) = (true, self.now);
+        if resets || !self.receiver.incoming.is_empty() {
             self.abort(libc::ECONNRESET);
         } else {
             // Ignore errors: the connection may have ended already.
@@ -569,9 +600,11 @@ impl Connection {
     /// Sends at once the data that Linux would go on sending after the last process has ended, as far as
     /// it was written before a time. Sends nothing if Linux would reset the connection.
     pub(crate) fn send_remains(&mut self, resets: bool, written_before: Nanoseconds) {
-        if self.phase == Phase::Open && (self.is_orphan || (!resets && self.incoming.is_empty())) {
+        if self.phase == Phase::Open
+            && (self.is_orphan || (!resets && self.receiver.incoming.is_empty()))
+        {
             let is_written = |it: &&Segment| it.written_at < written_before && !it.bytes.is_empty();
-            match self.outgoing.iter().take_while(is_written).count() {
+            match self.sender.outgoing.iter().take_while(is_written).count() {
                 0 => self.signal(SegmentKind::Ack),
                 count => self.send_joined(count),
             }
@@ -589,17 +622,19 @@ impl Connection {
     pub(crate) fn end(&mut self, error: Option<Errno>) {
         if self.phase != Phase::Closed {
             (self.phase, self.error, self.changes) = (Phase::Closed, error, ANY_EVENT);
-            (self.is_read_closed, self.is_write_closed) = (true, true);
-            (self.outgoing, self.in_flight) = (VecDeque::new(), 0);
+            (self.receiver.is_read_closed, self.sender.is_write_closed) = (true, true);
+            (self.sender.outgoing, self.sender.in_flight) = (VecDeque::new(), 0);
         }
     }
 
     /// The process at the other end is gone. `has_remains` says whether it has sent any; see
     /// [`Connection::send_remains`].
     pub(crate) fn peer_exited(&mut self, has_remains: bool) {
-        let is_complete = self.has_peer_finished || (has_remains && self.early.is_empty());
+        let is_complete =
+            self.receiver.has_peer_finished || (has_remains && self.receiver.early.is_empty());
         if self.phase == Phase::Open && is_complete {
-            (self.has_peer_finished, self.is_read_closed, self.changes) = (true, true, ANY_EVENT);
+            (self.receiver.has_peer_finished, self.receiver.is_read_closed, self.changes) =
+                (true, true, ANY_EVENT);
             self.end_if_finished();
         } else {
             self.end(Some(libc::ECONNRESET));
@@ -607,19 +642,22 @@ impl Connection {
     }
 
     fn end_if_finished(&mut self) {
-        if self.has_peer_finished && self.is_write_closed && self.outgoing.is_empty() {
+        if self.receiver.has_peer_finished
+            && self.sender.is_write_closed
+            && self.sender.outgoing.is_empty()
+        {
             self.flush_acknowledgement();
             self.end(None);
         }
     }
 
     pub(crate) fn receive(&mut self, header: Header, bytes: Vec<u8>) {
-        (self.heard_at, self.probes) = (self.now, 0);
+        (self.timers.heard_at, self.timers.probes) = (self.now, 0);
         match (header.kind, self.phase) {
             (SegmentKind::Reset, Phase::Connecting) => return self.end(Some(libc::ECONNREFUSED)),
             // An end that has closed in order is forgotten at once, so it refuses repeated segments.
-            (SegmentKind::Reset, _) if self.has_peer_finished => {
-                return self.end((!self.is_write_closed).then_some(libc::EPIPE));
+            (SegmentKind::Reset, _) if self.receiver.has_peer_finished => {
+                return self.end((!self.sender.is_write_closed).then_some(libc::EPIPE));
             }
             (SegmentKind::Reset, _) => return self.end(Some(libc::ECONNRESET)),
             (SegmentKind::Syn, Phase::Accepting) => return self.retransmit(),
@@ -640,56 +678,66 @@ impl Connection {
     }
 
     fn receive_acknowledgement(&mut self, header: Header) {
-        invariant!(header.received <= self.written, "TCP acknowledges data that was never written");
-        if header.received > self.acknowledged {
-            self.acknowledged = header.received;
-            while self.outgoing.front().is_some_and(|it| it.position < header.received) {
-                invariant!(self.in_flight > 0, "TCP acknowledges a segment that was never sent");
-                self.outgoing.pop_front();
-                self.in_flight -= 1;
+        invariant!(
+            header.received <= self.sender.written,
+            "TCP acknowledges data that was never written"
+        );
+        if header.received > self.sender.acknowledged {
+            self.sender.acknowledged = header.received;
+            while self.sender.outgoing.front().is_some_and(|it| it.position < header.received) {
+                invariant!(
+                    self.sender.in_flight > 0,
+                    "TCP acknowledges a segment that was never sent"
+                );
+                self.sender.outgoing.pop_front();
+                self.sender.in_flight -= 1;
             }
             self.restart_retries();
             self.notice_room();
-        } else if self.in_flight == 0 && self.settings.user_timeout.is_none() {
+        } else if self.sender.in_flight == 0 && self.settings.user_timeout.is_none() {
             // A peer that answers may keep its window closed forever.
-            self.waiting_since = self.now;
+            self.timers.waiting_since = self.now;
         }
         if header.kind == SegmentKind::Gap
-            && self.in_flight > 0
-            && self.last_gap < Some(header.received)
+            && self.sender.in_flight > 0
+            && self.sender.last_gap < Some(header.received)
         {
-            self.last_gap = Some(header.received);
+            self.sender.last_gap = Some(header.received);
             self.retransmit();
         }
-        if header.window_end > self.peer_window_end || header.kind == SegmentKind::Resize {
-            self.peer_window_end = header.window_end;
+        if header.window_end > self.sender.peer_window_end || header.kind == SegmentKind::Resize {
+            self.sender.peer_window_end = header.window_end;
         }
         self.transmit();
     }
 
     fn receive_segment(&mut self, position: u64, bytes: Vec<u8>) {
-        if self.has_peer_finished || position + bytes.len().max(1) as u64 <= self.received {
+        if self.receiver.has_peer_finished
+            || position + bytes.len().max(1) as u64 <= self.receiver.received
+        {
             self.ack_policy.iter_mut().for_each(AckPolicy::notice_loss);
             return self.acknowledge_within(0);
         }
-        if !bytes.is_empty() && self.is_read_closed && self.is_write_closed {
+        if !bytes.is_empty() && self.receiver.is_read_closed && self.sender.is_write_closed {
             return self.abort(libc::ECONNRESET);
         }
-        let (size, fills_gap) = (bytes.len(), !self.early.is_empty());
-        if position > self.received {
-            self.early.insert(position, bytes);
+        let (size, fills_gap) = (bytes.len(), !self.receiver.early.is_empty());
+        if position > self.receiver.received {
+            self.receiver.early.insert(position, bytes);
         } else {
             self.append(position, &bytes);
-            while let Some(entry) = self.early.first_entry().filter(|it| *it.key() <= self.received)
+            while let Some(entry) =
+                self.receiver.early.first_entry().filter(|it| *it.key() <= self.receiver.received)
             {
                 let (position, bytes) = entry.remove_entry();
                 self.append(position, &bytes);
             }
         }
-        if !self.early.is_empty() {
+        if !self.receiver.early.is_empty() {
             return self.signal(SegmentKind::Gap);
         }
-        let is_bulk = self.announced_window_end < self.received + 3 * self.window_step();
+        let is_bulk =
+            self.receiver.announced_window_end < self.receiver.received + 3 * self.window_step();
         match self.ack_policy.as_mut().map(|policy| policy.receive(size, self.now) || fills_gap) {
             // Linux sends it before the program wakes.
             Some(true) => self.signal(SegmentKind::Ack),
@@ -701,11 +749,12 @@ impl Connection {
     /// Appends the new part of a segment that starts at or before the end of the stream so far.
     fn append(&mut self, position: u64, bytes: &[u8]) {
         if bytes.is_empty() {
-            self.received = position + 1;
-            (self.has_peer_finished, self.is_read_closed, self.changes) = (true, true, ANY_EVENT);
-        } else if let Some(new) = bytes.get((self.received - position) as usize..) {
-            self.incoming.extend(new);
-            self.received += new.len() as u64;
+            self.receiver.received = position + 1;
+            (self.receiver.has_peer_finished, self.receiver.is_read_closed, self.changes) =
+                (true, true, ANY_EVENT);
+        } else if let Some(new) = bytes.get((self.receiver.received - position) as usize..) {
+            self.receiver.incoming.extend(new);
+            self.receiver.received += new.len() as u64;
             self.changes |= READABLE;
         }
     }
@@ -713,10 +762,10 @@ impl Connection {
     /// When a connection that has nothing to send must act.
     fn idle_due(&self) -> Nanoseconds {
         match self.settings.keepalive {
-            _ if self.retry_at != NEVER => NEVER,
-            _ if self.is_orphan => self.heard_at + self.settings.orphan_timeout,
+            _ if self.timers.retry_at != NEVER => NEVER,
+            _ if self.is_orphan => self.timers.heard_at + self.settings.orphan_timeout,
             Some(keepalive) if !self.is_local() => {
-                self.heard_at + keepalive.idle + self.probes * keepalive.interval
+                self.timers.heard_at + keepalive.idle + self.timers.probes * keepalive.interval
             }
             _ => NEVER,
         }
@@ -732,41 +781,47 @@ impl Connection {
         if self.phase == Phase::Closed {
             NEVER
         } else {
-            self.ack_at.min(self.retry_at).min(self.idle_due()).min(self.held_until)
+            self.timers
+                .ack_at
+                .min(self.timers.retry_at)
+                .min(self.idle_due())
+                .min(self.nagle.held_until)
         }
     }
 
     pub(crate) fn run_timers(&mut self) {
-        if self.held_until <= self.now {
-            self.received_at_flush = self.received;
+        if self.nagle.held_until <= self.now {
+            self.nagle.received_at_flush = self.receiver.received;
             self.transmit();
         }
-        if self.retry_at <= self.now {
+        if self.timers.retry_at <= self.now {
             // Judge by the time when the timer was due. After a pause, the answer may be next in line.
-            let waited = self.retry_at.saturating_sub(self.waiting_since);
+            let waited = self.timers.retry_at.saturating_sub(self.timers.waiting_since);
             if waited > self.settings.retry_limit(self.phase).max(RETRY_DELAY_MIN) {
                 return self.end(Some(libc::ETIMEDOUT));
             }
-            self.retry_at = self.now + (waited + RETRY_DELAY_MIN).min(RETRY_DELAY_MAX);
+            self.timers.retry_at = self.now + (waited + RETRY_DELAY_MIN).min(RETRY_DELAY_MAX);
             self.retransmit();
         } else if let Some(late) = self.now.checked_sub(self.idle_due()) {
-            self.heard_at += late;
+            self.timers.heard_at += late;
             let has_expired = match self.settings {
                 // A negative `TCP_LINGER2` resets the peer as soon as it has acknowledged the end of the stream.
                 Settings { orphan_timeout: 0, .. } if self.is_orphan => true,
                 _ if self.is_orphan => return self.end(None),
                 Settings { user_timeout: Some(limit), .. } => {
-                    self.probes > 0 && self.now - self.heard_at >= limit
+                    self.timers.probes > 0 && self.now - self.timers.heard_at >= limit
                 }
-                Settings { keepalive, .. } => keepalive.is_some_and(|it| self.probes >= it.probes),
+                Settings { keepalive, .. } => {
+                    keepalive.is_some_and(|it| self.timers.probes >= it.probes)
+                }
             };
             if has_expired {
                 return self.abort(libc::ETIMEDOUT);
             }
-            self.probes += 1;
+            self.timers.probes += 1;
             self.signal(SegmentKind::Probe);
         }
-        if self.ack_at <= self.now {
+        if self.timers.ack_at <= self.now {
             self.ack_policy.iter_mut().for_each(|policy| policy.set_interactive(false));
             self.signal(SegmentKind::Ack);
         }

@@ -264,7 +264,7 @@ impl Kernel {
                 error => return error,
             }
             flags = flags | MessageFlags::DONT_WAIT;
-            self.threads.current().transferred = 0;
+            self.threads.current().progress.transferred = 0;
         }
         Ok(count as usize)
     }
@@ -335,7 +335,7 @@ impl Kernel {
         let length = buffers.len();
         let peeks = flags.has(MessageFlags::PEEK);
         loop {
-            let done = self.threads.current().transferred;
+            let done = self.threads.current().progress.transferred;
             let result = self.with_connection(id, |it, _| it.read(length - done, peeks));
             let bytes = match result.ok_or(libc::ENOTCONN)? {
                 Ok(bytes) => bytes,
@@ -345,7 +345,7 @@ impl Kernel {
             if bytes.is_empty() || count == length || peeks || !flags.has(MessageFlags::WAIT_ALL) {
                 return Ok(Received { count, ..Received::default() });
             }
-            self.threads.current().transferred = count;
+            self.threads.current().progress.transferred = count;
         }
     }
 
@@ -367,7 +367,7 @@ impl Kernel {
         if error == EAGAIN {
             return self.block_socket(id, flags, timeout);
         }
-        if self.threads.current().transferred > 0 && error != libc::EPIPE {
+        if self.threads.current().progress.transferred > 0 && error != libc::EPIPE {
             self.with_connection(id, |connection, _| connection.error = Some(error));
         }
         fail(error)
@@ -407,7 +407,7 @@ impl Kernel {
         let seed = self.boot.seed;
         loop {
             let room = self.descriptors.socket(id)?.connection().ok_or(libc::EPIPE)?.room();
-            let done = self.threads.current().transferred;
+            let done = self.threads.current().progress.transferred;
             let bytes = data.read(self.memory, done, room.max(1))?;
             let writer = Some(self.threads.current().id);
             let result = self.with_connection(id, |it, choices| {
@@ -416,7 +416,7 @@ impl Kernel {
             });
             match result.ok_or(libc::EPIPE)? {
                 Ok(count) if done + count == data.len() => return Ok(data.len()),
-                Ok(count) => self.threads.current().transferred += count,
+                Ok(count) => self.threads.current().progress.transferred += count,
                 Err(error) => return self.interrupt_stream(id, error, flags, SO_SNDTIMEO),
             }
         }

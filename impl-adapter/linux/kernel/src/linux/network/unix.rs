@@ -186,10 +186,10 @@ impl Kernel {
             [0, ..] => (Name::Abstract(text.into()), b""),
             _ => (Name::File(self.create_socket_file(text)?), b"\0"),
         };
-        if self.unix_names.contains_key(&name) {
+        if self.ipc.unix_names.contains_key(&name) {
             return fail(libc::EADDRINUSE);
         }
-        self.unix_names.insert(name.clone(), id);
+        self.ipc.unix_names.insert(name.clone(), id);
         let socket = self.unix(id)?;
         socket.address = [&FAMILY, text, end].concat();
         socket.name = Some(name);
@@ -203,7 +203,7 @@ impl Kernel {
             name @ [0, ..] => Name::Abstract(name.into()),
             path => Name::File(self.find_socket_file(path)?),
         };
-        let id = *self.unix_names.get(&name).ok_or(ECONNREFUSED)?;
+        let id = *self.ipc.unix_names.get(&name).ok_or(ECONNREFUSED)?;
         if self.unix(id)?.kind == kind { Ok(id) } else { fail(libc::EPROTOTYPE) }
     }
 
@@ -295,7 +295,7 @@ impl Kernel {
 
     pub(crate) fn close_unix(&mut self, socket: UnixSocket) {
         if let Some(name) = &socket.name {
-            self.unix_names.remove(name);
+            self.ipc.unix_names.remove(name);
         }
         if let Some(peer) = socket.peer.filter(|_| socket.kind != SOCK_DGRAM) {
             if let Some(other) = self.unix(peer.id).ok().filter(|_| !socket.queue.is_empty()) {
@@ -340,17 +340,17 @@ impl Kernel {
         }
         let room = capacity.saturating_sub(self.unix(receiver)?.used);
         if room > 0 {
-            let done = self.threads.current().transferred;
+            let done = self.threads.current().progress.transferred;
             let bytes = data.read(self.memory, done, if is_stream { room } else { usize::MAX })?;
             let objects =
                 if done == 0 { self.objects_to_send(message.control)? } else { Vec::new() };
             objects.iter().for_each(|object| self.descriptors.hold(*object));
-            self.threads.current().transferred += bytes.len();
+            self.threads.current().progress.transferred += bytes.len();
             let socket = self.unix(receiver)?;
             socket.used += bytes.len() + OVERHEAD;
             socket.queue.push_back(Parcel { bytes, done: 0, sender, objects });
             self.notify(receiver, READABLE);
-            if self.threads.current().transferred == data.len() {
+            if self.threads.current().progress.transferred == data.len() {
                 return Ok(data.len());
             }
         }
@@ -415,7 +415,7 @@ impl Kernel {
         buffers: Buffers,
         flags: MessageFlags,
     ) -> CallResult<Received> {
-        let done = self.threads.current().transferred;
+        let done = self.threads.current().progress.transferred;
         let kind = self.unix(id)?.kind;
         let peeks = flags.has(MessageFlags::PEEK);
         let Some(Parcel { bytes, mut sender, objects, .. }) =
@@ -426,7 +426,7 @@ impl Kernel {
         let count = done + buffers.fill(self.memory, done, &bytes)?;
         let wants_more = kind == SOCK_STREAM && flags.has(MessageFlags::WAIT_ALL) && !peeks;
         if wants_more && count < buffers.len() && objects.is_empty() {
-            self.threads.current().transferred = count;
+            self.threads.current().progress.transferred = count;
             return self.receive_unix(id, buffers, flags);
         }
         if sender == FAMILY {

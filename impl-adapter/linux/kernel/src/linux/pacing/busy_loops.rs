@@ -8,7 +8,7 @@
 use crate::Nanoseconds;
 use crate::linux::calls::arguments::Call;
 use crate::linux::calls::processes::Id;
-use crate::linux::calls::threads::{Thread, Wait};
+use crate::linux::calls::threads::{Thread, ThreadPacing, Wait};
 use crate::linux::{Kernel, MICROSECOND, MILLISECOND, SECOND, arch};
 use crate::survey::BusyLoop;
 use libc::*;
@@ -85,20 +85,21 @@ const fn does_work(call: &Call, result: i64) -> bool {
 impl Kernel {
     /// Whether the current event has room for another call.
     pub(crate) fn has_calls_left(&self) -> bool {
-        let slow = SLOW_CALLS_PER_EVENT + self.busy.work_in_event * WORK_ONE_IN;
-        self.calls < CALLS_PER_EVENT && (!self.busy.is_slowed || self.calls < slow)
+        let slow = SLOW_CALLS_PER_EVENT + self.pacing.busy.work_in_event * WORK_ONE_IN;
+        self.event.calls < CALLS_PER_EVENT
+            && (!self.pacing.busy.is_slowed || self.event.calls < slow)
     }
 
     /// Whether the current thread must let the others run, which a slowed loop would starve.
     pub(crate) const fn must_yield(&self) -> bool {
-        self.busy.is_slowed && self.calls.is_multiple_of(SLOW_CALLS_PER_TURN)
+        self.pacing.busy.is_slowed && self.event.calls.is_multiple_of(SLOW_CALLS_PER_TURN)
     }
 
     /// Counts a call of the current thread that has not waited. The thread sleeps for `pause` after it.
     pub(crate) fn count_activity(&mut self, call: &Call, result: i64, pause: Nanoseconds) {
         let is_work = does_work(call, result);
-        self.busy.work_in_event += u32::from(is_work);
-        let Thread { id, activity, .. } = self.threads.current();
+        self.pacing.busy.work_in_event += u32::from(is_work);
+        let Thread { id, pacing: ThreadPacing { activity, .. }, .. } = self.threads.current();
         activity.calls += 1;
         activity.work += u64::from(is_work);
         activity.paused += pause;
@@ -113,28 +114,28 @@ impl Kernel {
     /// It grows while threads stay busy, so that they soon reach a time that they poll for.
     pub(crate) fn duration_of_event(&mut self) -> Nanoseconds {
         if self.has_calls_left() {
-            let loops = std::mem::take(&mut self.busy.loops);
-            self.busy = BusyEvents { loops, ..BusyEvents::default() };
+            let loops = std::mem::take(&mut self.pacing.busy.loops);
+            self.pacing.busy = BusyEvents { loops, ..BusyEvents::default() };
             return 0;
         }
-        let (busy, limit) = (&mut self.busy, self.boot.limits.busy);
+        let (busy, limit) = (&mut self.pacing.busy, self.boot.limits.busy);
         busy.count += 1;
         busy.work += u64::from(std::mem::take(&mut busy.work_in_event));
         let duration = EVENT_DURATION_MAX.min(busy.count * 10 * MICROSECOND);
         busy.time += duration;
         let (time, calls) = (busy.time, busy.count * u64::from(CALLS_PER_EVENT));
         let polls = self.boot.tolerates_busy_loops && busy.work * u64::from(WORK_ONE_IN) < calls;
-        let busiest = self.threads.all.iter().max_by_key(|thread| thread.activity.calls);
+        let busiest = self.threads.all.iter().max_by_key(|thread| thread.pacing.activity.calls);
         let poller = busiest.filter(|thread| polls && !thread.is_spared).map(|thread| thread.id);
         let mut marks = [LOOP_TIME_MIN.min(limit), limit].into_iter();
         let mark = marks.find(|mark| time - duration < *mark && *mark <= time);
         if let Some((thread, mark)) = poller.zip(mark)
-            && (mark <= LOOP_TIME_MIN || self.busy.loops.is_empty())
+            && (mark <= LOOP_TIME_MIN || self.pacing.busy.loops.is_empty())
         {
             self.record_busy_loop(thread, mark);
         }
-        self.busy.is_slowed = time >= limit;
-        if self.busy.is_slowed && poller.is_none() {
+        self.pacing.busy.is_slowed = time >= limit;
+        if self.pacing.busy.is_slowed && poller.is_none() {
             let thread = self.describe_running_thread();
             self.give_up(format!("spins: it made {calls} calls and never waited{thread}"));
         }
@@ -143,25 +144,27 @@ impl Kernel {
 
     /// For how long a thread has been busy, if that is longer than an ordinary request takes.
     pub(crate) fn busy_time(&self) -> Option<Nanoseconds> {
-        let times = self.threads.all.iter().map(|it| it.spin_time.max(it.activity.paused));
-        Some(times.fold(self.busy.time, Nanoseconds::max)).filter(|it| *it >= LOOP_TIME_MIN / 20)
+        let times =
+            self.threads.all.iter().map(|it| it.pacing.spin_time.max(it.pacing.activity.paused));
+        Some(times.fold(self.pacing.busy.time, Nanoseconds::max))
+            .filter(|it| *it >= LOOP_TIME_MIN / 20)
     }
 
     /// Does nothing while another thread is stalled: runtimes spin on locks that are usually held for an instant.
     pub(crate) fn record_busy_loop(&mut self, thread: Id, time: Nanoseconds) {
         let is_stalled = |it: &Thread| {
-            let is_paused = it.spin_time > 0 || it.activity.paused > 0;
-            it.preempted_until.is_some()
+            let is_paused = it.pacing.spin_time > 0 || it.pacing.activity.paused > 0;
+            it.pacing.preempted_until.is_some()
                 || it.call.is_none() && it.wait == Some(Wait::Time) && !is_paused
         };
         let is_excused = |it: &Thread| if it.id == thread { it.is_spared } else { is_stalled(it) };
         if self.boot.tolerates_busy_loops
-            && self.busy.loops.len() < LOOPS_MAX
+            && self.pacing.busy.loops.len() < LOOPS_MAX
             && !self.threads.all.iter().any(is_excused)
         {
             let stack = self.stack_of(thread);
-            if self.busy.loops.iter().all(|known| known.stack != stack) {
-                self.busy.loops.push(BusyLoop { time, stack });
+            if self.pacing.busy.loops.iter().all(|known| known.stack != stack) {
+                self.pacing.busy.loops.push(BusyLoop { time, stack });
             }
         }
     }

@@ -21,7 +21,7 @@ impl Kernel {
     pub(crate) fn origin(&mut self) -> [u64; 2] {
         let thread = self.threads.current();
         let registers = &thread.context.registers;
-        *thread.origin.get_or_insert([registers.pc(), registers.sp() % PAGE])
+        *thread.pacing.origin.get_or_insert([registers.pc(), registers.sp() % PAGE])
     }
 
     /// The loops that the running thread may reach before its next call.
@@ -35,7 +35,7 @@ impl Kernel {
                 && self.space.region_at(place).is_some_and(|region| !region.is_shared)
                 && self.read_code(known.place) == Some(known.code)
         };
-        self.endless_loops.iter().filter(fits).cloned().collect()
+        self.pacing.endless_loops.iter().filter(fits).cloned().collect()
     }
 
     /// Resumes the running thread. Returns `None` if it has reached the place of one of these loops.

@@ -41,7 +41,7 @@ impl Kernel {
         self.show_code();
         self.arm_stalls();
         let known = self.expected_loops();
-        let has_spun = self.threads.current().spin_time > 0;
+        let has_spun = self.threads.current().pacing.spin_time > 0;
         let mut rounds_left = if has_spun { LATER_ROUNDS } else { FIRST_ROUNDS };
         let mut ticks: u64 = 0;
         // Its steps would pass the places of known loops without counting them.
@@ -52,13 +52,13 @@ impl Kernel {
                 // Most threads that a tick interrupts are in no such loop.
                 if ticks > 0 {
                     self.with_stepper(Kernel::find_repeated_registers)?;
-                    self.futile_ticks = ticks;
+                    self.pacing.futile_ticks = ticks;
                 }
                 self.find_loop()
             };
             let trap = match std::mem::take(&mut examines).then(examine) {
                 Some(Ok(())) => {
-                    self.futile_ticks = 0;
+                    self.pacing.futile_ticks = 0;
                     return self.suspend_loop(false);
                 }
                 Some(Err(NoLoop::Trap(trap))) => trap,
@@ -78,7 +78,7 @@ impl Kernel {
                     self.enforce_memory()?;
                     ticks += 1;
                     // A search can take almost a tick, and some programs often compute for a few.
-                    let patience = (2 * self.futile_ticks).clamp(2, PATIENCE_MAX);
+                    let patience = (2 * self.pacing.futile_ticks).clamp(2, PATIENCE_MAX);
                     examines = ticks >= patience && ticks.is_power_of_two() && known.is_empty();
                     if ticks * TICK_MILLISECONDS * MILLISECOND > self.boot.limits.computing {
                         return self.give_up_computing();
@@ -86,8 +86,8 @@ impl Kernel {
                 }
                 _ => {
                     let thread = self.threads.current();
-                    thread.spin_time = 0;
-                    thread.origin = None;
+                    thread.pacing.spin_time = 0;
+                    thread.pacing.origin = None;
                     return Some(trap);
                 }
             }
@@ -98,7 +98,7 @@ impl Kernel {
         let mut place = self.threads.current().context.registers.pc();
         if let Ok(found) = self.find_endless_loop() {
             place = found.place;
-            if !self.endless_loops.contains(&found) {
+            if !self.pacing.endless_loops.contains(&found) {
                 emit(Output::Endless(found));
             }
         }
@@ -127,18 +127,18 @@ impl Kernel {
     /// Lets other threads and time go on. The pauses grow, since each look at the loop is slow.
     fn suspend_loop(&mut self, is_known: bool) -> Option<Trap> {
         let thread = self.threads.current();
-        let before = thread.spin_time;
+        let before = thread.pacing.spin_time;
         let patience = self.boot.limits.busy / 2;
         let late = if before >= patience { LATE_PAUSE_MAX } else { u64::MAX };
         let pause = MICROSECOND.max(before / 2).min(if is_known { PAUSE_MAX } else { late });
-        thread.spin_time += pause;
+        thread.pacing.spin_time += pause;
         thread.sleep_until(self.clocks.now + pause);
         let place = thread.context.registers.pc();
         let is_tolerated = self.boot.tolerates_busy_loops && !thread.is_spared;
-        self.calls += 1;
+        self.event.calls += 1;
         // The thread was still in its loop after this time.
         let time = LOOP_TIME_MIN.min(patience);
-        if before >= time && !std::mem::replace(&mut thread.activity.has_spun, true) {
+        if before >= time && !std::mem::replace(&mut thread.pacing.activity.has_spun, true) {
             let id = thread.id;
             self.record_busy_loop(id, time);
         }

@@ -165,10 +165,10 @@ impl Kernel {
     /// Notes that the current thread has read a clock.
     pub(crate) fn pace_reading(&mut self) {
         let thread = self.threads.current();
-        let (place, pace) = (thread.context.registers.sp(), &mut thread.pace);
+        let (place, pace) = (thread.context.registers.sp(), &mut thread.pacing.pace);
         pace.note_place(place);
-        if !thread.timed_loop.is_growing() {
-            pace.note_reading(&mut self.counted_streaks);
+        if !thread.pacing.timed_loop.is_growing() {
+            pace.note_reading(&mut self.pacing.counted_streaks);
         }
         let has_time = pace.count.is_some() || pace.streak.interval.is_some() || pace.interval > 0;
         if !has_time {
@@ -179,8 +179,8 @@ impl Kernel {
     /// Lets the current thread sleep for its instructions if enough have gathered, and returns for how long.
     pub(crate) fn pause_for_pace(&mut self) -> Option<Nanoseconds> {
         let thread = self.threads.current();
-        let pause =
-            (thread.pace.debt >= PAUSE_MIN).then(|| std::mem::take(&mut thread.pace.debt))?;
+        let pause = (thread.pacing.pace.debt >= PAUSE_MIN)
+            .then(|| std::mem::take(&mut thread.pacing.pace.debt))?;
         thread.sleep_until(self.clocks.now + pause);
         self.charge_cpu_time(pause);
         Some(pause)
@@ -189,16 +189,16 @@ impl Kernel {
     /// Like [`Kernel::run_code`] without steps. During a count, it also returns at the end of that, and before a
     /// `reserved` address.
     pub(crate) fn resume_or_count(&mut self, reserved: &[u64]) -> Trap {
-        if self.threads.current().timed_loop.is_counting() {
+        if self.threads.current().pacing.timed_loop.is_counting() {
             return self.count_round(reserved);
-        } else if self.threads.current().pace.count.is_none() {
+        } else if self.threads.current().pacing.pace.count.is_none() {
             return self.run_code(false, reserved);
         }
         self.with_stepper(|kernel, stepper| {
-            while let Some(steps_left) = kernel.threads.current().pace.steps_left() {
+            while let Some(steps_left) = kernel.threads.current().pacing.pace.steps_left() {
                 let (steps, trap) = kernel.run_steps(stepper, steps_left, reserved);
                 let thread = kernel.threads.current();
-                thread.pace.note_steps(steps);
+                thread.pacing.pace.note_steps(steps);
                 if let Some(trap) = trap {
                     return trap;
                 } else if reserved.contains(&thread.context.registers.pc()) {

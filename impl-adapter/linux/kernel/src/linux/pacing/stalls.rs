@@ -104,27 +104,33 @@ const fn is_sync(call: &Call) -> bool {
 impl Kernel {
     /// Replaces the stalls. Stalled threads go on at once.
     pub(crate) fn set_stalls(&mut self, plan: Stalls) {
-        for (id, until) in &self.breakpoints.stalls.sleepers {
-            let is_asleep = |it: &&mut Thread| it.call.is_none() && it.deadline == Some(*until);
+        for (id, until) in &self.code.breakpoints.stalls.sleepers {
+            let is_asleep =
+                |it: &&mut Thread| it.call.is_none() && it.progress.deadline == Some(*until);
             self.threads.find(*id).into_iter().filter(is_asleep).for_each(|it| it.wait = None);
         }
         self.end_preemption();
-        let (changes, began_at) = (self.breakpoints.stalls.changes + 1, self.clocks.now);
-        self.breakpoints.stalls = StallState { plan, changes, began_at, ..StallState::default() };
+        let (changes, began_at) = (self.code.breakpoints.stalls.changes + 1, self.clocks.now);
+        self.code.breakpoints.stalls =
+            StallState { plan, changes, began_at, ..StallState::default() };
     }
 
     fn end_preemption(&mut self) {
-        let Some(Preempted { thread, overtakers, .. }) = self.breakpoints.stalls.preempted.take()
+        let Some(Preempted { thread, overtakers, .. }) =
+            self.code.breakpoints.stalls.preempted.take()
         else {
             return;
         };
-        self.threads.find(thread).into_iter().for_each(|thread| thread.preempted_until = None);
+        self.threads
+            .find(thread)
+            .into_iter()
+            .for_each(|thread| thread.pacing.preempted_until = None);
         emit(Output::Resumed(overtakers.into_values().collect()));
     }
 
     /// Ends a preemption whose time is over. Otherwise records that the current thread overtakes, and returns `true`.
     pub(crate) fn note_running_thread(&mut self) -> bool {
-        let Some(preempted) = &mut self.breakpoints.stalls.preempted else { return false };
+        let Some(preempted) = &mut self.code.breakpoints.stalls.preempted else { return false };
         if preempted.until <= self.clocks.now {
             self.end_preemption();
             return false;
@@ -136,10 +142,10 @@ impl Kernel {
 
     /// The current thread must lose its turn afterwards.
     pub(crate) fn stall_thread(&mut self, point: u32, position: Option<String>) {
-        let (state, thread) = (&mut self.breakpoints.stalls, self.threads.current());
+        let (state, thread) = (&mut self.code.breakpoints.stalls, self.threads.current());
         let (id, until) = (thread.id, self.clocks.now.saturating_add(state.plan.delay));
         if state.plan.preemption.is_some() {
-            thread.preempted_until = Some(until);
+            thread.pacing.preempted_until = Some(until);
             state.preempted = Some(Preempted { thread: id, until, overtakers: BTreeMap::new() });
         } else {
             thread.sleep_until(until);
@@ -148,7 +154,7 @@ impl Kernel {
         let thread = describe_thread(thread);
         let wants_stack = state.plan.preemption.as_ref().is_some_and(|rules| rules.wants_stack);
         let stack = if wants_stack { self.stack_of(id) } else { Stack::default() };
-        self.calls += 1;
+        self.event.calls += 1;
         emit(Output::Stalled(Box::new(Stall { thread, point, position, stack })));
     }
 
@@ -157,7 +163,7 @@ impl Kernel {
     /// An interpreter has one instruction for the locks of all methods. So a point in generated code also depends on
     /// the number of monitors since the thread's last call.
     pub(crate) fn visit_code(&mut self, address: u64, place: Option<u32>) -> Visit {
-        let (state, thread) = (&mut self.breakpoints.stalls, self.threads.current());
+        let (state, thread) = (&mut self.code.breakpoints.stalls, self.threads.current());
         let residue = match (place, state.points()) {
             (Some(place), _) => return state.visit(place, self.clocks.now),
             (None, StallPoints::Monitors(residue)) if state.monitors < MONITORS_MAX => *residue,
@@ -182,7 +188,7 @@ impl Kernel {
     pub(crate) fn stall_at_monitor(&mut self, address: u64) {
         let thread = self.threads.current();
         let passed =
-            self.breakpoints.stalls.monitors_in_a_row.get(&thread.id).copied().unwrap_or(0);
+            self.code.breakpoints.stalls.monitors_in_a_row.get(&thread.id).copied().unwrap_or(0);
         let point = point_of(thread, &[address, passed.into()]);
         let position = format!(
             "in generated code, before lock operation {} since its last system call",
@@ -193,7 +199,7 @@ impl Kernel {
 
     /// Returns whether the current thread stalls before a new call. It then makes the call when it goes on.
     pub(crate) fn stalls_before(&mut self, call: &Call) -> bool {
-        let state = &mut self.breakpoints.stalls;
+        let state = &mut self.code.breakpoints.stalls;
         if state.plan.preemption.is_none() {
             return false;
         }
@@ -206,7 +212,7 @@ impl Kernel {
 
     /// Returns whether the current thread stalls after a call that has returned this result.
     pub(crate) fn stalls_after(&mut self, call: &Call, result: i64) -> bool {
-        self.breakpoints.stalls.plan.preemption.is_some()
+        self.code.breakpoints.stalls.plan.preemption.is_some()
             && result >= 0
             && self.stalls_at_call(call, true)
     }
@@ -215,7 +221,7 @@ impl Kernel {
         if self.threads.current().is_spared || self.note_running_thread() {
             return false;
         }
-        let (residue, points) = match *self.breakpoints.stalls.points() {
+        let (residue, points) = match *self.code.breakpoints.stalls.points() {
             StallPoints::Lines(residue) if is_after => (residue, self.printed_lines(call)),
             StallPoints::Calls(residue) => {
                 (residue, Vec::from_iter(self.call_point(call, is_after)))
@@ -226,7 +232,7 @@ impl Kernel {
             _ => return false,
         };
         for (point, position) in points.into_iter().filter(|(point, _)| residue.contains(*point)) {
-            match self.breakpoints.stalls.visit(point, self.clocks.now) {
+            match self.code.breakpoints.stalls.visit(point, self.clocks.now) {
                 Visit::Stalls => {
                     self.stall_thread(point, Some(position));
                     return true;
@@ -259,7 +265,7 @@ impl Kernel {
             let start: String = line.chars().take(QUOTED_CHARACTERS_MAX).collect();
             Some((kind_of_line(line), format!("after printing `{start}`")))
         };
-        let earlier = self.breakpoints.stalls.earlier_outputs;
+        let earlier = self.code.breakpoints.stalls.earlier_outputs;
         OUTPUTS.with_borrow(|outputs| outputs.iter().skip(earlier).filter_map(point).collect())
     }
 

@@ -170,8 +170,8 @@ impl Kernel {
     /// Notes that the current thread has read a clock, and may begin to count its round.
     pub(crate) fn begin_round(&mut self) {
         let thread = self.threads.current();
-        let (place, state) = (thread.context.registers.sp(), &mut thread.timed_loop);
-        let is_ordinary = self.ordinary_places.contains(&place);
+        let (place, state) = (thread.context.registers.sp(), &mut thread.pacing.timed_loop);
+        let is_ordinary = self.pacing.ordinary_places.contains(&place);
         let readings_min = state.readings_min(thread.id == thread.process, is_ordinary);
         state.note_reading(place, readings_min, self.clocks.now);
     }
@@ -179,7 +179,7 @@ impl Kernel {
     /// Like [`Kernel::run_code`] without steps, but it also returns at the end of the count, and before a `reserved`
     /// address.
     pub(crate) fn count_round(&mut self, reserved: &[u64]) -> Trap {
-        let Some(mut round) = self.threads.current().timed_loop.round.take() else {
+        let Some(mut round) = self.threads.current().pacing.timed_loop.round.take() else {
             return Trap::Step;
         };
         let trap = self.with_stepper(|kernel, stepper| {
@@ -205,7 +205,7 @@ impl Kernel {
             }
             Trap::Step
         });
-        self.threads.current().timed_loop.round = Some(round);
+        self.threads.current().pacing.timed_loop.round = Some(round);
         trap
     }
 
@@ -224,10 +224,11 @@ impl Kernel {
 
     /// Ends the round of the current thread, and returns the time for which the thread now sleeps.
     pub(crate) fn end_round(&mut self, is_reading: bool) -> Nanoseconds {
-        let state = &mut self.threads.current().timed_loop;
+        let state = &mut self.threads.current().pacing.timed_loop;
         let is_ordinary = |it: &&Round| !is_reading || it.targets.len() > TARGETS_MAX;
-        if self.ordinary_places.len() < ORDINARY_PLACES_MAX {
-            self.ordinary_places
+        if self.pacing.ordinary_places.len() < ORDINARY_PLACES_MAX {
+            self.pacing
+                .ordinary_places
                 .extend(state.round.as_ref().filter(is_ordinary).map(|it| it.place));
         }
         let time = state.end_round(is_reading, self.clocks.now);
@@ -239,7 +240,7 @@ impl Kernel {
             self.clocks.now += time;
             return 0;
         }
-        self.calls += 1;
+        self.event.calls += 1;
         self.threads.current().sleep_until(self.clocks.now + time);
         time
     }

@@ -99,7 +99,7 @@ impl Kernel {
         if source.path.starts_with(schism_linux_types::FOLDER) || region.own_file.is_some() {
             return search().map(Rc::from);
         }
-        if let Some(known) = self.random_places.0.get(&source.number) {
+        if let Some(known) = self.code.random_places.0.get(&source.number) {
             return Some(Rc::clone(known));
         }
         let data = file.metadata().ok()?;
@@ -119,7 +119,7 @@ impl Kernel {
                 places.into()
             }
         };
-        self.random_places.0.insert(source.number, Rc::clone(&places));
+        self.code.random_places.0.insert(source.number, Rc::clone(&places));
         Some(places)
     }
 
@@ -141,7 +141,7 @@ impl Kernel {
         let [0x0f, INVALID_OPCODE, operand @ OPERANDS..=0xff, after @ ..] = rest else {
             return false;
         };
-        self.warm_starts.note_draw(self.descriptors.current);
+        self.host.warm_starts.note_draw(self.descriptors.current);
         let random = self.entropy().next();
         let registers = &mut self.threads.current().context.registers;
         registers.rip += (code.len() - after.len()) as u64;

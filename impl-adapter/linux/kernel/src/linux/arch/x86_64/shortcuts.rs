@@ -83,7 +83,7 @@ impl Kernel {
         let protection = self.space.region_at(place).ok_or(libc::EFAULT)?.protection;
         let start = place.address() / PAGE * PAGE;
         let pages = Pages::new(start, place.address() - start + code.len() as u64)?;
-        if self.code_writer.write(self.runner.host(), place, code).is_some() {
+        if self.code.code_writer.write(self.runner.host(), place, code).is_some() {
             return Ok(());
         }
         self.memory.protect(pages, protection | libc::PROT_WRITE)?;

@@ -150,7 +150,7 @@ fn boot_id(boot: &crate::Boot) -> String {
 }
 
 fn new_uuid(kernel: &Kernel) -> String {
-    uuid(Random(kernel.boot.seed ^ kernel.clocks.now).next() ^ u64::from(kernel.calls))
+    uuid(Random(kernel.boot.seed ^ kernel.clocks.now).next() ^ u64::from(kernel.event.calls))
 }
 
 fn processor_file(_: &Kernel, name: &str) -> Option<Special> {

@@ -62,13 +62,15 @@ impl<'a> Task<'a> {
         let regions = || self.regions();
         Some(match name {
             "" => directory(&NAMES.split(' ').collect::<Vec<_>>()),
-            "auxv" => Special::Text(process.auxiliary_vector.to_vec()),
+            "auxv" => Special::Text(process.program.auxiliary_vector.to_vec()),
             "cgroup" => text("0::/"),
-            "cmdline" => list_texts(&process.arguments),
-            "environ" => list_texts(&process.environment),
+            "cmdline" => list_texts(&process.program.arguments),
+            "environ" => list_texts(&process.program.environment),
             "comm" => text(self.name()),
             "cwd" => Special::Link(process.directory.as_os_str().as_bytes().into()),
-            "exe" => Special::Link(process.executable.as_ref()?.path.as_os_str().as_bytes().into()),
+            "exe" => Special::Link(
+                process.program.executable.as_ref()?.path.as_os_str().as_bytes().into(),
+            ),
             "fd" => {
                 Special::Directory(descriptors.map(|(number, _)| number.0.to_string()).collect())
             }
@@ -129,7 +131,8 @@ impl<'a> Task<'a> {
     }
 
     fn name(self) -> String {
-        let first_argument = || self.process.arguments.first()?.rsplit(|byte| *byte == b'/').next();
+        let first_argument =
+            || self.process.program.arguments.first()?.rsplit(|byte| *byte == b'/').next();
         let name = self.thread().map(|thread| &thread.name[..]).or_else(first_argument);
         let name = name.unwrap_or_default().iter().take(15).take_while(|byte| **byte != 0);
         String::from_utf8_lossy(&name.copied().collect::<Vec<_>>()).into_owned()
@@ -149,10 +152,13 @@ impl<'a> Task<'a> {
         let Process { parent, group, session, .. } = self.process;
         let nice = self.scheduling().nice;
         let own_time = self.thread().filter(|_| self.is_thread).map(|thread| thread.cpu_time);
-        let started = self.process.started_at.unwrap_or(0);
-        let [time, children, started] =
-            [own_time.unwrap_or(self.process.cpu_time), self.process.children_cpu_time, started]
-                .map(|time| time / CLOCK_TICK);
+        let started = self.process.times.started_at.unwrap_or(0);
+        let [time, children, started] = [
+            own_time.unwrap_or(self.process.times.cpu_time),
+            self.process.times.children_cpu_time,
+            started,
+        ]
+        .map(|time| time / CLOCK_TICK);
         let [size, resident] = self.sizes();
         [
             // 1 to 13

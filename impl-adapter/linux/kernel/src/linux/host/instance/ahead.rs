@@ -29,7 +29,7 @@ impl Kernel {
         (clocks, horizon): (Clocks, Nanoseconds),
         until: Nanoseconds,
     ) -> io::Result<Vec<EarlyStep>> {
-        let own_probes = std::mem::take(&mut self.breakpoints.reached);
+        let own_probes = std::mem::take(&mut self.code.breakpoints.reached);
         let mut steps: Vec<EarlyStep> = Vec::new();
         loop {
             let last = steps.last().map_or(first, |early| &early.step);
@@ -43,10 +43,10 @@ impl Kernel {
             steps.push(EarlyStep {
                 request: encode(&Request::Step(clocks, Cow::Borrowed(&[]), horizon))?,
                 step: self.step(clocks, Vec::new(), horizon),
-                reached: std::mem::take(&mut self.breakpoints.reached),
+                reached: std::mem::take(&mut self.code.breakpoints.reached),
             });
         }
-        self.breakpoints.reached = own_probes;
+        self.code.breakpoints.reached = own_probes;
         Ok(steps)
     }
 }

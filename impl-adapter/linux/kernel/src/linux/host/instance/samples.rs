@@ -16,7 +16,7 @@ pub(in crate::linux) struct Sampling {
 
 impl Kernel {
     pub(super) fn set_sampling(&mut self, is_on: bool) {
-        self.sampling = Sampling { is_on, last_tick: self.runner.ticks() };
+        self.host.sampling = Sampling { is_on, last_tick: self.runner.ticks() };
     }
 
     fn sample_current_thread(&mut self) -> Sample {
@@ -29,8 +29,8 @@ impl Kernel {
 
     /// Sends a sample if one is due. Returns `None` if the test ends the machine.
     pub(in crate::linux) fn send_due_sample(&mut self) -> Option<()> {
-        let Sampling { is_on, last_tick } = self.sampling;
-        let is_wanted = is_on || self.boot.family.is_some() && !self.debugger.is_attached;
+        let Sampling { is_on, last_tick } = self.host.sampling;
+        let is_wanted = is_on || self.boot.family.is_some() && !self.code.debugger.is_attached;
         if !is_wanted || self.runner.ticks() < last_tick + TICKS_PER_SAMPLE {
             return Some(());
         }

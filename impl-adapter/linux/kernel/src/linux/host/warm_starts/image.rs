@@ -9,10 +9,10 @@ use crate::linux::calls::io::Device;
 use crate::linux::calls::processes::Id;
 use crate::linux::calls::signals::ProcessSignals;
 use crate::linux::calls::system::Settings;
-use crate::linux::calls::threads::Thread;
+use crate::linux::calls::threads::{Thread, UserWords};
 use crate::linux::files::Stamps;
 use crate::linux::{CallResult, Kernel};
-use schism_linux_trap::Host;
+use schism_linux_trap::{Host, Pointer};
 use std::collections::BTreeMap;
 
 pub(super) struct Image {
@@ -37,8 +37,7 @@ fn copy_thread(thread: &Thread, id: Id, process: Id) -> Thread {
         signals: thread.signals.for_child(true),
         scheduling: thread.scheduling,
         call: thread.call,
-        exit_futex: thread.exit_futex,
-        robust_list: thread.robust_list,
+        words: UserWords { id_pointer: Pointer::NULL, ..thread.words },
         cpu_time: thread.cpu_time,
         former_id: Some(thread.id),
         ..Thread::new(thread.context.clone(), id, process, thread.name)
@@ -82,7 +81,7 @@ impl Kernel {
             stamps: watch.stamps,
             process: id,
             made_at: self.clocks.now,
-            cpu_time: process.cpu_time,
+            cpu_time: process.times.cpu_time,
             threads,
             signals: process.signals.for_child(),
             settings: process.settings.clone(),
@@ -145,7 +144,7 @@ impl Kernel {
         self.enter_host(host);
         let process = self.processes.current();
         process.host = host;
-        process.cpu_time = image.cpu_time;
+        process.times.cpu_time = image.cpu_time;
         process.start_mode.delay = self.clocks.now - image.made_at;
         process.signals.copy_actions(&image.signals);
         process.settings = image.settings.clone();

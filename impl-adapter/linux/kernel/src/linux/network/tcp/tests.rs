@@ -254,7 +254,7 @@ fn only_writes_after_the_first_are_split_within_a_frame() {
             assert_eq!(sender.write(b"take", seed, &mut Random(0)), Ok(4));
         }
         let marked = sender.packets.iter().filter(|it| it.split_length == Some(4)).count();
-        assert_eq!(sender.outgoing.len(), writes + marked);
+        assert_eq!(sender.sender.outgoing.len(), writes + marked);
         marked > 0
     };
     assert!(!(0..200).any(|seed| is_split(seed, 1)));
