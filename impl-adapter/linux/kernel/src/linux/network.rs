@@ -19,6 +19,7 @@ use crate::packet::{Header, SegmentKind, Tag};
 use crate::{Boot, Nanoseconds, Output, Packet, ports};
 use interfaces::is_group;
 use name_server::SlowQuery;
+use schism_base::invariant;
 use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::Errno;
 use schism_linux_types::{address_of, node_at};
@@ -173,7 +174,7 @@ impl Kernel {
     }
 
     pub(super) fn remove_socket(&mut self, id: ObjectId) {
-        schism_base::invariant!(!self.descriptors[id].is_referenced(), "an open socket is removed");
+        invariant!(!self.descriptors[id].is_referenced(), "an open socket is removed");
         self.descriptors[id].body = Body::Closed;
         self.network.sockets.retain(|other| *other != id);
     }
@@ -222,6 +223,10 @@ impl Kernel {
             }
             (Phase::Open, Some(listener)) => {
                 socket.listener = None;
+                invariant!(
+                    !self.descriptors[id].is_referenced(),
+                    "a socket is open before it is accepted"
+                );
                 if let Ok(Socket { state: SocketState::Listening(queue), .. }) =
                     self.descriptors.socket(listener)
                 {

@@ -152,7 +152,8 @@ impl Descriptors {
     pub(crate) fn copy_table(&mut self, child: Id) {
         let table = self.table().clone();
         table.iter().flatten().for_each(|slot| self.hold(slot.object));
-        self.tables.insert(child, table);
+        let old = self.tables.insert(child, table).unwrap_or_default();
+        invariant!(old.iter().all(Option::is_none), "a new process has descriptors already");
     }
 
     pub(crate) fn move_table(&mut self, from: Id, to: Id) {
@@ -196,6 +197,7 @@ impl Descriptors {
         let index = self.first_free(lowest);
         let table = self.table();
         table.resize(table.len().max(index + 1), None);
+        invariant!(table[index].is_none(), "a descriptor is given out twice");
         table[index] = Some(slot);
         Descriptor(index as i32)
     }

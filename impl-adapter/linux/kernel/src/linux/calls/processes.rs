@@ -17,6 +17,7 @@ use crate::linux::{CallResult, Interruption, Kernel, NEVER, Random, fail, unsupp
 use crate::protocol::TOO_MANY_PROCESSES;
 use crate::{Ending, JobId, Nanoseconds, Output};
 use libc::{ECHILD, EINVAL, EPERM, ESRCH};
+use schism_base::invariant;
 use schism_linux_trap::{Errno, Host, Plain, Pointer};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -367,7 +368,8 @@ impl Kernel {
         let old_space = std::mem::replace(&mut self.space, space);
         self.runner.enter(new);
         if is_kept {
-            self.processes.spaces.insert(old, old_space);
+            let other = self.processes.spaces.insert(old, old_space);
+            invariant!(other.is_none(), "a host has two address spaces");
         } else {
             self.kill_host(old);
         }
@@ -528,7 +530,8 @@ impl Kernel {
             entropy: parent.entropy.as_mut().map(|entropy| Random(entropy.next())),
             ..*parent
         };
-        self.processes.all.insert(id, child);
+        let old = self.processes.all.insert(id, child);
+        invariant!(old.is_none(), "two processes have one id");
         self.descriptors.copy_table(id);
         Ok(())
     }
@@ -618,6 +621,8 @@ impl Kernel {
     /// Informs the parent of a process.
     pub(crate) fn announce_change(&mut self, id: Id, change: Change) {
         let Ok(process) = self.processes.find(id) else { return };
+        let is_end = change.flag() == WaitFlags::EXITED;
+        invariant!(is_end || !process.has_ended(), "a process stops or continues after its end");
         process.change = Some(change);
         let Process { parent, exit_signal, .. } = *process;
         let has_ended = process.has_ended();

@@ -11,6 +11,7 @@ use super::signal_handlers::SignalStack;
 use super::threads::{Thread, Wait};
 use crate::linux::{CallResult, Kernel, NEVER, fail};
 use libc::{EINVAL, ESRCH, SIGCHLD, SIGCONT, SIGKILL, SIGSTOP};
+use schism_base::invariant;
 use schism_linux_trap::{Errno, Plain, Pointer, plain_struct};
 
 /// Bit 0 stands for signal 1.
@@ -112,6 +113,8 @@ impl Queue {
     }
 
     fn push(&mut self, info: SignalInfo) {
+        invariant!((1..=SIGNALS).contains(&info.signal), "an unknown signal is pending");
+        invariant!(UNBLOCKABLE & bit(info.signal) == 0, "SIGKILL or SIGSTOP is deferred");
         if info.signal >= FIRST_QUEUED || self.set() & bit(info.signal) == 0 {
             self.0.push(info);
         }
@@ -271,6 +274,7 @@ impl Kernel {
         let is_blocked = |thread: &Thread| thread.signals.mask & bit(signal) != 0;
         let candidates = self.threads.of(id).filter(|it| thread.is_none_or(|id| id == it.id));
         let Some(taker) = candidates.min_by_key(|thread| is_blocked(thread)) else { return };
+        invariant!(taker.signals.mask & UNBLOCKABLE == 0, "a thread blocks SIGKILL or SIGSTOP");
         let effect = (!is_blocked(taker)).then(|| process.signals.effect(signal));
         match effect {
             Some(Effect::Nothing) => {}

@@ -15,6 +15,7 @@ use crate::linux::pacing::pace::Pace;
 use crate::linux::pacing::timed_loops::TimedLoop;
 use crate::linux::{CallResult, Interruption, Kernel, MICROSECOND, NEVER, arch, calls, emit, fail};
 use crate::{Nanoseconds, Output};
+use schism_base::invariant;
 use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_trap::{Context, Pointer, Trap};
 
@@ -287,11 +288,13 @@ impl Kernel {
 
     fn begin_turn(&mut self) {
         let thread = self.threads.current();
+        invariant!(!thread.is_stopped, "a stopped thread runs");
         thread.wait = None;
         self.descriptors.is_spared = thread.is_spared;
         let Thread { id, process, .. } = *thread;
         let id_pointer = std::mem::replace(&mut thread.words.id_pointer, Pointer::NULL);
         self.enter(process);
+        invariant!(!self.processes.current().has_ended(), "a thread has outlived its process");
         // Linux ignores an invalid address, too.
         let _ = self.memory.write_optional(id_pointer, id);
     }
@@ -332,6 +335,7 @@ impl Kernel {
             Err(Interruption::Wait(wait)) => {
                 self.hold_awaited_object(&call, wait);
                 let thread = self.threads.current();
+                invariant!(thread.has_waited(), "a call waits without a deadline");
                 thread.wait = Some(wait);
                 thread.call = Some(call);
                 thread.pacing.pace = Pace::default();
@@ -396,6 +400,10 @@ impl Kernel {
         if let Some((_, object)) = self.threads.current().progress.held.take() {
             self.release(object);
         }
+        invariant!(
+            self.threads.current().call.is_none(),
+            "a thread leaves a call that has not ended"
+        );
         self.threads.current().progress = Progress::default();
         loop {
             self.deliver_signals()?;

@@ -8,6 +8,7 @@ use super::signals::SignalInfo;
 use crate::Nanoseconds;
 use crate::linux::{CallResult, Kernel, NEVER, SECOND, fail};
 use libc::EINVAL;
+use schism_base::invariant;
 use schism_linux_trap::{Errno, Plain, Pointer, plain_struct};
 use std::collections::BTreeMap;
 
@@ -89,6 +90,7 @@ impl Kernel {
         let next =
             timer.due.saturating_add(count.saturating_mul(timer.period).saturating_sub(timer.lag));
         let due = if timer.period == 0 { NEVER } else { next };
+        invariant!(due > self.timer_now(timer), "a timer is still due after it has expired");
         Some(Timer { due, lag: 0, expirations: timer.expirations + count, ..*timer })
     }
 
@@ -139,9 +141,10 @@ impl Kernel {
     pub(crate) fn next_expiry(&self) -> Nanoseconds {
         let mut next = NEVER;
         for id in &self.descriptors.timers {
-            if let Body::Timer(timer) = &self.descriptors[*id].body {
-                next = next.min(timer.due);
-            }
+            let Body::Timer(timer) = &self.descriptors[*id].body else {
+                invariant::broken(&"a closed timer still runs")
+            };
+            next = next.min(timer.due);
         }
         let timers = self.processes.all.values().flat_map(|process| process.timers.0.values());
         timers.fold(next, |next, entry| next.min(entry.timer.next_event()))

@@ -8,6 +8,7 @@ use crate::linux::calls::descriptors::{Descriptor, ObjectId, OpenFlags};
 use crate::linux::calls::threads::Wait;
 use crate::linux::{CallResult, Kernel, MILLISECOND, emit, fail};
 use crate::{FileEffect, Nanoseconds, Output};
+use schism_base::invariant;
 use schism_base::kernel_version::KernelBehaviour;
 use schism_files_core::Operation;
 use std::ops::Range;
@@ -86,6 +87,7 @@ impl Kernel {
         sync: &RunningSync,
         other: &dyn Fn(&mut Kernel) -> CallResult,
     ) -> CallResult {
+        invariant!(sync.began <= self.clocks.now, "a sync ends before its start");
         self.record_mapped_writes();
         self.files.folder.limit_next_sync(sync.id);
         let result = match sync.scope.clone() {
@@ -118,6 +120,10 @@ impl Kernel {
         let sync =
             self.threads.current().progress.sync.take().unwrap_or_else(|| self.start_sync(scope));
         self.threads.current().progress.deadline = Some(self.next_look(&sync));
+        invariant!(
+            self.threads.current().progress.deadline > Some(sync.began),
+            "a sync takes no time"
+        );
         match self.wait_despite_signals(sync.scope.file().map_or(Wait::Time, Wait::Object), 0) {
             Ok(()) => self.end_sync(&sync, other),
             wait => {

@@ -8,6 +8,7 @@ use crate::linux::calls::address_space::{AddressSpace, Region};
 use crate::linux::calls::futex::Futex;
 use crate::linux::calls::threads::Wait;
 use crate::linux::files::remove_folder;
+use schism_base::invariant;
 use schism_linux_trap::{Backing, Checkpoint, Errno, Host, Memory, PAGE, Pages, Pointer};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -119,6 +120,7 @@ impl Kernel {
     /// Takes a snapshot between two events. Returns once now, and once after each [`Snapshot::restore`].
     /// After an error, the machine must end.
     pub(crate) fn freeze(&mut self, earlier: &[Snapshot]) -> io::Result<Snapshot> {
+        invariant!(self.descriptors.held.is_none(), "a snapshot is taken during a call");
         for space in self.processes.spaces.values_mut().chain([&mut self.space]) {
             space.page_map = None;
         }
@@ -144,6 +146,7 @@ impl Kernel {
             let copy = self.runner.fork()?;
             self.runner.enter(copy);
             adopt_copies(self.memory, space).map_err(io::Error::from_raw_os_error)?;
+            invariant!(!copies.contains_key(&host), "a snapshot has a host twice");
             copies.insert(host, copy);
         }
         // A process that has ended has no host any more.

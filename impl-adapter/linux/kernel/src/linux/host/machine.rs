@@ -13,6 +13,7 @@ use super::{affinity, guest};
 use crate::linux::debug::comparison;
 use crate::linux::debug::recording::{Recording, outline};
 use crate::{Boot, Clocks, Command, Ending, Input, Nanoseconds, Output, Step};
+use schism_base::invariant;
 use schism_linux_types::Alias;
 use std::io::{self, ErrorKind};
 
@@ -161,6 +162,7 @@ impl Machine {
     /// record somewhat earlier, so there are more snapshots near the end.
     fn replay(&self, mut processes: Processes) -> io::Result<Processes> {
         let (first, end) = (processes.frozen_at(), self.record.len());
+        invariant!(first <= end, "a snapshot lies beyond the events of its machine");
         let stops = [end - (end - first) / 2, end - (end - first) / 5, end];
         let mut since = lives::now();
         for position in first..=end {

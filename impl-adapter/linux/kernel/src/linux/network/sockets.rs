@@ -12,6 +12,7 @@ use crate::linux::calls::poll::{ANY_EVENT, CLOSED, Events, READABLE, WRITABLE, e
 use crate::linux::calls::threads::Wait;
 use crate::linux::{CallResult, Interruption, Kernel, fail, unsupported};
 use libc::{AF_INET, AF_INET6, AF_NETLINK, AF_UNIX, SOCK_DGRAM, SOCK_STREAM, SOL_SOCKET};
+use schism_base::invariant;
 use schism_linux_trap::{Errno, Pointer};
 use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -64,6 +65,7 @@ impl Socket {
     }
 
     pub(crate) fn attach(&mut self, mut connection: Connection) {
+        invariant!(matches!(self.state, SocketState::Unconnected), "a socket gets a second role");
         connection.settings = self.options.settings();
         (self.local, self.state) = (connection.local, SocketState::Stream(Box::new(connection)));
     }
@@ -373,6 +375,7 @@ impl Kernel {
         };
         let socket = self.descriptors.socket(accepted)?;
         let (family, peer) = (socket.family, socket.connection().ok_or(libc::ECONNABORTED)?.peer);
+        invariant!(!self.descriptors[accepted].is_referenced(), "a connection is accepted twice");
         Ok((self.descriptors.open(accepted, flags), encode(family, peer)))
     }
 

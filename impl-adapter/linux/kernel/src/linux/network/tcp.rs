@@ -167,6 +167,37 @@ struct Timers {
     probes: u64,
 }
 
+impl Sender {
+    fn assert_invariants(&self) {
+        invariant!(self.in_flight <= self.outgoing.len(), "TCP counts a segment that it lacks");
+        invariant!(self.acknowledged <= self.written, "TCP has more acknowledged than written");
+        if let Some((first, last)) = self.outgoing.front().zip(self.outgoing.back()) {
+            let end = last.position + last.bytes.len().max(1) as u64;
+            invariant!(end == self.written, "TCP's segments end before or after its stream");
+            invariant!(first.position >= self.acknowledged, "TCP keeps an acknowledged segment");
+            invariant!(
+                last.bytes.is_empty() == self.is_write_closed,
+                "TCP's last segment contradicts the state of its stream"
+            );
+        }
+    }
+}
+
+impl Receiver {
+    fn assert_invariants(&self) {
+        let has_gap = self.early.first_key_value().is_none_or(|(first, _)| *first > self.received);
+        invariant!(has_gap, "TCP withholds data that has arrived in order");
+        invariant!(
+            self.incoming.len() as u64 <= self.received,
+            "TCP offers data that never arrived"
+        );
+        invariant!(
+            self.is_read_closed || !self.has_peer_finished,
+            "a stream goes on after its end"
+        );
+    }
+}
+
 pub(crate) struct Connection {
     pub local: SocketAddr,
     pub peer: SocketAddr,
@@ -253,30 +284,35 @@ impl Connection {
 
     /// Asserts what holds after each operation. It takes constant time.
     pub(crate) fn assert_invariants(&self) {
-        invariant!(
-            self.sender.in_flight <= self.sender.outgoing.len(),
-            "TCP counts a segment that it lacks"
-        );
-        if let Some(last) = self.sender.outgoing.back() {
-            let end = last.position + last.bytes.len().max(1) as u64;
-            invariant!(end == self.sender.written, "TCP's segments end before or after its stream");
-            invariant!(self.phase == Phase::Open, "a connection that is not open has data to send");
-            invariant!(self.timers.retry_at != NEVER, "TCP would never repeat unacknowledged data");
+        let Connection { sender, receiver, .. } = self;
+        sender.assert_invariants();
+        receiver.assert_invariants();
+        let is_retrying = self.timers.retry_at != NEVER;
+        match self.phase {
+            Phase::Connecting | Phase::Accepting => {
+                invariant!(
+                    sender.written == 0 && receiver.received == 0,
+                    "TCP has data before its handshake"
+                );
+                invariant!(is_retrying, "TCP would never repeat its handshake");
+            }
+            Phase::Open => {
+                invariant!(
+                    is_retrying || sender.outgoing.is_empty(),
+                    "TCP would never repeat unacknowledged data"
+                );
+            }
+            Phase::Closed => {
+                invariant!(sender.outgoing.is_empty(), "a closed connection has data to send");
+                invariant!(
+                    receiver.is_read_closed && sender.is_write_closed,
+                    "a closed connection can still be used"
+                );
+            }
         }
-        let has_gap = self
-            .receiver
-            .early
-            .first_key_value()
-            .is_none_or(|(first, _)| *first > self.receiver.received);
-        invariant!(has_gap, "TCP withholds data that has arrived in order");
         invariant!(
-            self.receiver.is_read_closed || !self.receiver.has_peer_finished,
-            "a stream goes on after its end"
-        );
-        invariant!(
-            self.phase != Phase::Closed
-                || (self.receiver.is_read_closed && self.sender.is_write_closed),
-            "a closed connection can still be used"
+            !self.is_orphan || sender.is_write_closed,
+            "a closed socket never ends its stream"
         );
     }
 

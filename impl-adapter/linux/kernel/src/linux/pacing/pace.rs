@@ -8,6 +8,7 @@
 use crate::Nanoseconds;
 use crate::linux::arch::stepper::Steps;
 use crate::linux::{Kernel, MICROSECOND};
+use schism_base::invariant;
 use schism_linux_trap::Trap;
 
 /// The number of readings before the first count. Each further count comes after twice as many.
@@ -79,6 +80,7 @@ impl Pace {
         let Some(count) = &mut self.count else { return };
         count.steps.all += steps.all;
         count.steps.instructions += steps.instructions;
+        invariant!(count.steps.all <= count.steps_max, "a count of steps has passed its end");
         if count.steps.all == count.steps_max {
             self.end_count();
         }
