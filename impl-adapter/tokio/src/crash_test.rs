@@ -271,7 +271,7 @@ fn recover<T: CrashTest>(
     let compare = |count: usize| catch_quietly(|| T::assert_holds(store, &states[count]));
     let Some(kept) = (0..states.len()).rfind(|count| compare(*count).is_ok()) else {
         let message = compare(journal.durable).err().unwrap_or_default();
-        let message: String = message.chars().take(QUOTE_MAX).collect();
+        let message = schism_core::quote::shorten(&message, QUOTE_MAX);
         let (durable, all) = (journal.durable, journal.transitions.len());
         let explanation = format!(
             "after the restart, the store holds the state after no prefix of the transitions ({all} begun, {durable} \

@@ -189,13 +189,11 @@ impl Disk {
 
     /// Saves the memory for the data of most unsynced writes, in a disk that only has to know which pages are
     /// unsynced. From now on, the files that it computes for a power loss have wrong data.
-    #[doc(hidden)]
     pub const fn ignore_durable_data(&mut self) {
         self.ignores_durable_data = true;
     }
 
     /// Applies a write only to the state that programs see, and copies no whole page.
-    #[doc(hidden)]
     pub fn load(&mut self, file: u64, offset: u64, bytes: &'static [u8]) {
         self.add_if_unnamed(file);
         if let Some(Node::File { content, .. }) = self.current.nodes.get_mut(&file) {
@@ -222,14 +220,12 @@ impl Disk {
     }
 
     /// Applies [`Operation::SyncFile`], but saves no name.
-    #[doc(hidden)]
     pub fn sync_without_names(&mut self, file: u64) {
         self.uncovered.names = usize::MAX;
         self.apply(&Operation::SyncFile { file });
     }
 
     /// Makes the last change of a name durable, and no other. It must not depend on one that is not durable.
-    #[doc(hidden)]
     pub fn save_last_name(&mut self) {
         let removed = self.names.save_last(&self.current);
         self.forget(&removed);
@@ -398,19 +394,16 @@ impl Disk {
     }
 
     /// The number of all changes of names so far, which is also the number of the next one.
-    #[doc(hidden)]
     pub fn name_changes(&self) -> usize {
         self.names.count
     }
 
     /// The number of each change of names that is not durable, and the file systems that have saved it.
-    #[doc(hidden)]
     pub fn unsynced_names(&self) -> BTreeMap<usize, SavedBy> {
         self.names.pending.iter().map(|change| (change.number, change.saved_by)).collect()
     }
 
     /// Takes over who has saved changes of names from a record that included the syncs.
-    #[doc(hidden)]
     pub fn set_saved_names(&mut self, saved: &BTreeMap<usize, SavedBy>) {
         let removed = self.names.set_saved(saved, &self.current);
         self.forget(&removed);

@@ -13,12 +13,9 @@ mod operation;
 mod platform;
 mod wall_clock;
 
-#[doc(hidden)]
 pub use container_marks::{ContainerMark, Ownership};
 pub use content::{Content, PAGE};
-pub use disk::{Disk, Guarantees, Kept, SECTOR, Unsynced};
-#[doc(hidden)]
-pub use disk::{Keeping, Loss, Rule, Rules, SavedBy};
+pub use disk::{Disk, Guarantees, Keeping, Kept, Loss, Rule, Rules, SECTOR, SavedBy, Unsynced};
 pub use faults::{CallError, Faults};
 pub use image::Image;
 pub use journal::{HEADER, Numbers, read_journal};

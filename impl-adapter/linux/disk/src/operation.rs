@@ -254,7 +254,6 @@ impl Operation {
     }
 
     /// Like [`Operation::decode`], but only for a write, whose file, offset and data it returns without a copy.
-    #[doc(hidden)]
     pub fn decode_write<'a>(input: &mut &'a [u8]) -> Option<(u64, u64, &'a [u8])> {
         let from = &mut input.strip_prefix(&[0])?;
         let (file, offset) = (read_number(from)?, read_number(from)?);

@@ -132,7 +132,6 @@ impl Mirror {
 
     /// Like [`Mirror::restore`], but returns the encoded operations, in blocks. A block holds a part of one log, so most
     /// are the same at the next start.
-    #[doc(hidden)]
     pub fn restore_blocks<N: Node>(io: &mut Io<N>) -> (Mirror, Vec<Vec<u8>>) {
         let mut blocks = Vec::new();
         let (mirror, _) = Mirror::restore_with(io, &mut |records, file, disk| match file {
@@ -202,7 +201,6 @@ impl Mirror {
 
     /// Adds a file, a directory or a link that the node has had all the time, in its image. The operations are a
     /// [time mark](Operation::time_mark), the creation, and the writes. They are durable at once, and sync nothing else.
-    #[doc(hidden)]
     pub fn adopt<N: Node>(&mut self, operations: &[Operation], io: &mut Io<N>) {
         let [time, creation, data @ ..] = operations else { return };
         let encode =

@@ -25,6 +25,8 @@ pub struct Defect {
     pub cause: String,
     /// The place in the program, such as `in expire < main`. It is empty if that is not known.
     pub place: String,
+    /// The function in which a crash has happened, if that is known.
+    pub(crate) function: String,
     /// The event in words that follow the name of the node.
     pub summary: String,
     /// The stack, or the main lines of the report.
@@ -42,8 +44,17 @@ pub(crate) fn place_in(functions: &[String], separator: &str) -> String {
 
 impl Defect {
     pub(crate) fn new(kind: DefectKind, cause: &str, summary: String) -> Defect {
-        let (place, lines, last_output, is_from_file) = Default::default();
-        Defect { kind, cause: cause.to_owned(), place, summary, lines, last_output, is_from_file }
+        let (place, function, lines, last_output, is_from_file) = Default::default();
+        Defect {
+            kind,
+            cause: cause.to_owned(),
+            place,
+            function,
+            summary,
+            lines,
+            last_output,
+            is_from_file,
+        }
     }
 
     /// A crash without a stack. `None` if the signal shows no crash.
@@ -65,6 +76,7 @@ impl Defect {
                 bare.cause
             ),
             place: place_in(&functions, " < "),
+            function: functions.first().cloned().unwrap_or_default(),
             lines: describe_frames(&frames),
             last_output: crash.last_output.clone(),
             ..bare
@@ -89,8 +101,7 @@ impl Defect {
     pub fn may_follow_disk_fault(&self) -> bool {
         let DefectKind::Crash(signal) = self.kind else { return false };
         // The assertions of some servers, such as Redis, write to an invalid address.
-        let innermost = self.place.split(" < ").next().unwrap_or_default();
-        let words = [innermost, &self.cause].concat().to_lowercase();
+        let words = [&*self.function, &self.cause].concat().to_lowercase();
         !matches!(crash_signal_name(signal), Some("SIGSEGV" | "SIGFPE"))
             || ["assert", "panic"].iter().any(|word| words.contains(word))
     }

@@ -45,7 +45,7 @@ impl<'de> Visitor<'de> for Members {
 
 fn quote(text: &str) -> String {
     let first_line = text.trim_start().lines().next().unwrap_or_default();
-    schism_report::explain::printable(first_line).chars().take(QUOTE_MAX).collect()
+    schism_core::quote::shorten(&schism_report::explain::printable(first_line), QUOTE_MAX)
 }
 
 impl FactFile {

@@ -5,7 +5,7 @@ use crate::{CallFault, Damage, FileFilter, PowerLoss};
 use std::convert::Infallible;
 use std::io::{Error, ErrorKind, Result};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, Command, ExitStatus};
+use std::process::{Child, Command, ExitStatus};
 
 pub(crate) fn can_hold_programs(_: &std::fs::File, _: u128) -> bool {
     false
@@ -79,9 +79,6 @@ pub struct TracedProgram(Infallible);
 
 impl TracedProgram {
     pub fn id(&self) -> u32 {
-        match self.0 {}
-    }
-    pub fn take_stdin(&mut self) -> Option<ChildStdin> {
         match self.0 {}
     }
     pub fn exit_status(&self) -> Option<ExitStatus> {

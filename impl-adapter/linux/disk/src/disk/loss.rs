@@ -13,8 +13,8 @@ use std::path::{Path, PathBuf};
 const NAMED_PATHS_MAX: usize = 3;
 
 /// The unsynced changes that a power loss keeps.
-#[doc(hidden)]
 #[derive(Clone, Copy)]
+#[expect(missing_docs, reason = "each variant describes its fields")]
 pub enum Keeping<'a> {
     /// See [`Disk::after_power_loss_keeping`].
     Percent(u8),
@@ -26,8 +26,8 @@ pub enum Keeping<'a> {
 }
 
 /// A behaviour of file systems that a power loss relies on.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[expect(missing_docs, reason = "`Display` describes each")]
 pub enum Rule {
     UnsyncedName,
     NameAfterEmptySync,
@@ -87,7 +87,6 @@ impl fmt::Display for Rule {
 }
 
 /// The result of a power loss.
-#[doc(hidden)]
 pub struct Loss {
     /// The folder afterwards.
     pub image: Image,
@@ -100,12 +99,11 @@ pub struct Loss {
 }
 
 /// Rules, each with the paths whose loss needs it.
-#[doc(hidden)]
 #[derive(Default)]
 pub struct Rules(pub BTreeMap<Rule, BTreeSet<PathBuf>>);
 
 impl Rules {
-    pub fn add(&mut self, rule: Rule, path: &Path) {
+    fn add(&mut self, rule: Rule, path: &Path) {
         self.0.entry(rule).or_default().insert(path.to_owned());
     }
 
@@ -125,7 +123,6 @@ impl Rules {
 
 impl Disk {
     /// Carries out the step `power-loss` of a schedule, in any kind of time.
-    #[doc(hidden)]
     pub fn lose_power(&self, keeping: Keeping) -> Loss {
         let (image, percent) = match keeping {
             Keeping::Percent(percent) => (self.after_power_loss_keeping(percent), percent),

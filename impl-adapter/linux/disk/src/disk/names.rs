@@ -20,7 +20,6 @@ pub(super) enum Order {
 }
 
 /// The file systems that have saved a change of names by now, with a bit for each, and one for a doubt.
-#[doc(hidden)]
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct SavedBy(pub u8);
 
@@ -39,6 +38,7 @@ impl SavedBy {
         self.0 & others.0 == others.0
     }
 
+    /// Adds the file systems that have saved the change since.
     pub const fn add(&mut self, others: SavedBy) {
         self.0 |= others.0;
     }

@@ -187,7 +187,6 @@ impl LocalFolder {
 
     /// Records a file with its content, a directory or a symbolic link that this process has just copied into the
     /// folder. It counts as durable.
-    #[doc(hidden)]
     pub fn add_copy(&mut self, path: &Path) -> Result<()> {
         let record = &mut self.0.record;
         record.add(path, "open")?;

@@ -12,7 +12,7 @@ use std::io::{Error, Read, Result, Write};
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::ExitStatusExt;
-use std::process::{Child, ChildStdin, Command, ExitStatus};
+use std::process::{Child, Command, ExitStatus};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -91,11 +91,6 @@ impl TracedProgram {
     /// The id of the main process.
     pub fn id(&self) -> u32 {
         self.child.id()
-    }
-
-    /// The standard input, if it is a pipe and was not taken before.
-    pub fn take_stdin(&mut self) -> Option<ChildStdin> {
-        self.child.stdin.take()
     }
 
     /// The status of the main process, if it has ended.
