@@ -4,7 +4,6 @@ use super::stored_texts;
 use schism::check::Check;
 use schism::seed::Ratio;
 use schism::{NodeId, Seed};
-use schism_live::maelstrom::{self, LinKv, MaelstromNode};
 use schism_live::processes::{Process, System};
 use schism_live::resilience::{
     Operation, Policy, SERVER, Service, TestedClient, WriteResult, client_trials, table, trials,
@@ -71,12 +70,8 @@ mod type_checked {
     fn command_line(system: System) -> std::process::ExitCode {
         let check: Check<Process> = system.check(|_| Vec::new());
         check.clone().cases(1).run();
-        let nodes = |command: &[String]| -> Check<MaelstromNode<LinKv>> {
-            maelstrom::check::<LinKv>(command, |_| Vec::new())
-        };
         schism_commands::cli()
             .system("ours", "our servers", check.clone())
-            .node_program("nodes", "our nodes", nodes)
             .target_files(move |_: &Path| Ok(check.clone()))
             .main()
     }

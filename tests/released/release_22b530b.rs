@@ -6,14 +6,13 @@ use super::store::correct;
 use super::{copy_stored, stored, stored_texts};
 use schism::Error;
 use schism::check::Check;
-use schism::internal::External;
 use schism::schedule::Schedule;
 use schism::spec::kv::PutGet;
 use schism_commands::{Cli, cli};
 use schism_history::formats::{self, Options, Source};
 use schism_history::linearizability::{self, Finding};
 use schism_history::spec::workload::Workload;
-use schism_live::processes::{Process, System};
+use schism_live::processes::System;
 use serde_json::Value;
 
 /// Runs a command line, and returns its exit code, output and errors. `FILES` stands for the folder
@@ -146,8 +145,3 @@ fn packages_keep_their_names_and_features() {
     }
 }
 
-#[expect(dead_code, reason = "it needs servers, so it is only type-checked")]
-fn a_process_is_an_external_node(system: System) -> Check<External<PutGet>> {
-    let External(_) = Process;
-    system.check(|_| Vec::new())
-}

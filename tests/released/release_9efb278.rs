@@ -6,7 +6,6 @@ use schism::schedule::Schedule;
 use schism_live::processes::System;
 use std::path::PathBuf;
 
-mod live;
 
 #[test]
 fn results_keep_their_json_keys() {

@@ -1,7 +1,8 @@
 //! Runs the same generated schedules in the simulator and on each backend. The nodes send each write once
 //! to all others, so the answers to clients show which nodes are up and which links carry data.
 
-use crate::maelstrom::{self, LinKv};
+use crate::maelstrom::LinKv;
+use crate::maelstrom::runner::build_workload;
 use crate::processes::{Process, System};
 use schism::check::Check;
 use schism::history::Outcome;
@@ -212,8 +213,9 @@ fn on_processes_with(argument: &str, keys: &str, text: &str) -> Trace<Process> {
 }
 
 fn on_maelstrom(text: &str) -> Trace<impl Node + use<>> {
+    let command = ["python3", "-S", RELAY].map(str::to_owned);
     let check =
-        maelstrom::check::<LinKv>(&["python3", "-S", RELAY].map(str::to_owned), |_| Vec::new());
+        build_workload::<LinKv>(&command, &[], |_| Vec::new()).expect("it has no options").real;
     run(&check, &text.replace("put", "write").replace("get", "read"))
 }
 

@@ -5,7 +5,7 @@
 //! | [`processes`] | servers that a target file describes, such as Redis |
 //! | [`maelstrom`] | programs that speak Maelstrom's protocol |
 //!
-//! Users add the crate `schism-live`, which exports these modules.
+//! This crate is internal. Users add the crate `schism-live`, which exports [`processes`].
 
 use schism::internal::Capabilities;
 use schism_real_time::runner::ESTIMATED_RUN_COST;
@@ -24,7 +24,6 @@ mod slow_trials;
 mod typed_runner;
 
 /// The faults that each kind of run in real time can have, with its name in lists and tables.
-#[doc(hidden)]
 #[must_use]
 pub fn declared_faults() -> [(&'static str, Capabilities); 4] {
     use processes::links::NetworkKind::{Namespaces, Proxy};

@@ -24,7 +24,7 @@ mod lin_kv;
 mod network;
 mod options;
 mod protocol;
-mod runner;
+pub(crate) mod runner;
 mod services;
 mod shared;
 mod simulated;
@@ -40,9 +40,8 @@ pub use g_counter::GCounter;
 pub use kafka::Kafka;
 pub use lin_kv::LinKv;
 pub use protocol::ProtocolError;
-pub use runner::{SaveHistory, check, check_in_both_times, check_with};
+pub use runner::SaveHistory;
 pub use shared::SharedWorkload;
-#[doc(hidden)]
 pub use targets::Target;
 pub use workload::{Workload, WrongAnswer};
 

@@ -37,8 +37,3 @@ pub type Process = schism::internal::External<PutGet>;
 
 /// The type parameter of checks of a system in virtual time.
 pub type SimulatedProcess = schism_search::any_node::AnyNode;
-
-/// The value of [`type@Process`], for `check(|_| Process)`.
-#[doc(hidden)]
-#[expect(non_upper_case_globals, reason = "programs use `Process` like a unit struct")]
-pub const Process: Process = schism::internal::External(std::marker::PhantomData);

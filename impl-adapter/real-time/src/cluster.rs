@@ -6,6 +6,7 @@
 //! timing comes from the machine. A live run cannot be replayed.
 
 use crate::runner::backend::Backend;
+use crate::runner::backend::update_links;
 use crate::runner::schedule_run::ScheduleRun;
 use crate::runner::state::{ClusterState, DownCause};
 use crate::transport::transport_closed;
@@ -31,14 +32,13 @@ mod end_of_run;
 mod host_stall;
 mod network;
 mod node_files;
-#[doc(hidden)]
 pub mod runner;
 #[cfg(test)]
 mod tests;
 mod timers;
 
 pub use host_stall::HostStall;
-pub use node_files::NodeFiles;
+use node_files::NodeFiles;
 pub use schism_core::node::Wire;
 
 /// Settings of a live run.
@@ -123,7 +123,7 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
             cluster.start_node(id)?;
         }
         cluster.state.has_begun = true;
-        cluster.record_changes();
+        update_links(&mut cluster);
         Ok(cluster)
     }
 
@@ -357,7 +357,7 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
     }
 
     /// Carries out what a node requested: messages, answers, timers, writes and facts.
-    pub fn apply_effects(&mut self, node: NodeId) -> Result<()> {
+    fn apply_effects(&mut self, node: NodeId) -> Result<()> {
         let now = self.now();
         let live_node = &mut self.live_nodes[node.index()];
         let incarnation = self.state.node(node).incarnation;
@@ -404,7 +404,7 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
     }
 
     /// Records the view, the status and the role of a node.
-    pub fn record_node(&mut self, node: NodeId, now: Time) {
+    fn record_node(&mut self, node: NodeId, now: Time) {
         let live_node = &mut self.live_nodes[node.index()];
         let Some(hosted) = &live_node.node else { return };
         live_node.role = hosted.role();
@@ -525,26 +525,26 @@ impl<N: Node<Message: Wire>, T: Transport> Backend for LiveCluster<N, T> {
 }
 
 /// A frame that arrived for a node.
-pub struct IncomingFrame {
+struct IncomingFrame {
     pub(crate) to: NodeId,
     pub(crate) from: NodeId,
     pub(crate) frame: Vec<u8>,
 }
 
 /// A node and what belongs to it.
-pub struct LiveNode<N: Node, T: Transport> {
+struct LiveNode<N: Node, T: Transport> {
     pub(crate) node: Option<HostedNode<N>>,
     /// The role it had last.
     pub role: Role,
     pub(crate) transport: Arc<FaultyTransport<T>>,
     pub(crate) outbox: UnboundedSender<(NodeId, Vec<u8>)>,
-    pub(crate) files: NodeFiles,
+    files: NodeFiles,
     _tasks: [Task; 2],
 }
 
 impl<N: Node, T: Transport> LiveNode<N, T> {
     /// Prepares a node that is still down.
-    pub fn new(
+    fn new(
         id: NodeId,
         endpoint: T,
         seed: Seed,

@@ -6,7 +6,7 @@
 //! | [`resilience`] | one service or client on a bad network |
 //!
 //! Both use the networks of [`transport`], which break on request. Users add the crate `schism-live`,
-//! which exports these modules.
+//! which exports their public parts. This crate is internal, and any release may change it.
 
 use std::future::Future;
 use std::hash::{BuildHasher, Hasher};
@@ -17,8 +17,8 @@ use tokio::task::JoinHandle;
 
 pub mod cluster;
 pub mod resilience;
-#[doc(hidden)]
 #[expect(async_fn_in_trait, reason = "a cluster stays on one thread")]
+#[allow(missing_docs, reason = "its public items are only for `schism-programs`")]
 pub mod runner;
 pub mod transport;
 
@@ -30,7 +30,6 @@ pub use transport::{
 
 /// Locks a mutex and ignores poisoning, because no panic under a lock of Schism can leave
 /// inconsistent state.
-#[doc(hidden)]
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -68,13 +67,11 @@ pub fn random_secret() -> u64 {
 }
 
 /// The path of a new folder. Nobody can guess its name, and so prepare it.
-#[doc(hidden)]
 pub fn new_folder_in(parent: &Path) -> PathBuf {
     parent.join(format!("schism-{:016x}", random_secret()))
 }
 
 /// Foreign text without its escape sequences, and with spaces for all control characters but line feeds.
-#[doc(hidden)]
 pub fn printable(text: &str) -> String {
     // Line by line, because a sequence that never ends would hide the rest.
     let clean = |line: &str| {

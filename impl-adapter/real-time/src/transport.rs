@@ -12,7 +12,7 @@ pub mod faulty_transport;
 pub(crate) mod line_transport;
 mod loopback;
 mod memory;
-#[doc(hidden)]
+#[allow(missing_docs, reason = "its public items are only for `schism-programs`")]
 pub mod relay;
 mod tcp;
 mod tcp_proxy;
@@ -22,7 +22,6 @@ mod udp;
 
 pub use faulty_transport::{Direction, FaultyTransport, LinkFaults, PartitionState};
 pub use line_transport::LineTransport;
-#[doc(hidden)]
 pub use loopback::Loopback;
 pub use memory::MemoryTransport;
 pub use tcp::TcpTransport;

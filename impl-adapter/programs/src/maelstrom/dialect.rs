@@ -26,8 +26,7 @@ pub(super) struct Dialect {
 
 impl Dialect {
     pub(super) fn new(options: &Options, nodes: u32, timing: Timing) -> Dialect {
-        let is_saved = timing == LEGACY_TIMING && options.counts_from_zero != Some(true);
-        let is_legacy = options.is_legacy || is_saved;
+        let is_legacy = timing == LEGACY_TIMING && options.counts_from_zero != Some(true);
         let zero = options.counts_from_zero.unwrap_or(!is_legacy).then_some(NodeId(nodes));
         Dialect { is_legacy, zero, nodes }
     }

@@ -15,8 +15,6 @@ pub(super) const PRIMARY: &str = "primary";
 /// The parsed options. `None` stands for an option that was not given.
 #[derive(Clone, Default, Debug)]
 pub(super) struct Options {
-    /// Whether all schedules use [`Dialect::is_legacy`](super::dialect::Dialect).
-    pub is_legacy: bool,
     pub counts_from_zero: Option<bool>,
     pub topology: Option<Topology>,
     pub latency: Option<Duration>,

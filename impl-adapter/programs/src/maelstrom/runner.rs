@@ -54,40 +54,9 @@ struct MaelstromFactory {
     clients: Box<dyn Fn() -> Box<dyn Clients> + Send + Sync>,
 }
 
-/// A check of a workload with the messages of Schism's first release: nodes count from `n1`, `echo`
-/// sends numbers, and Kafka keys look like `k1`. Use [`check_with`] for nodes written for Maelstrom.
-pub fn check<W: Workload>(
-    command: &[String],
-    save_history: SaveHistory<W>,
-) -> Check<MaelstromNode<W>> {
-    let options = Options { is_legacy: true, ..Options::default() };
-    build_check(source_of::<W>(), command, options, save_history, &W::add_properties).real
-}
-
-/// A check of a workload with the messages that Maelstrom sends. `command` starts a node, as Maelstrom's
-/// option `--bin` does. `options` are names and values of its other options, such as `("rate", "100")`.
-///
-/// # Errors
-/// An option is invalid, or has no meaning for this workload.
-pub fn check_with<W: Workload>(
-    command: &[String],
-    options: &[(&str, &str)],
-    save_history: SaveHistory<W>,
-) -> Result<Check<MaelstromNode<W>>, Error> {
-    Ok(build_workload(command, options, save_history)?.real)
-}
-
-/// Like [`check_with`], for a check that can run in virtual time, too.
-#[doc(hidden)]
-pub fn check_in_both_times<W: Workload>(
-    command: &[String],
-    options: &[(&str, &str)],
-    save_history: SaveHistory<W>,
-) -> Result<Check<AnyNode>, Error> {
-    Ok(build_workload(command, options, save_history)?.join())
-}
-
-pub(super) fn build_workload<W: Workload>(
+/// `command` starts a node, as Maelstrom's option `--bin` does. `options` are names and values of its other options,
+/// such as `("rate", "100")`.
+pub(crate) fn build_workload<W: Workload>(
     command: &[String],
     options: &[(&str, &str)],
     save_history: SaveHistory<W>,
@@ -97,17 +66,13 @@ pub(super) fn build_workload<W: Workload>(
 }
 
 /// The check of real processes, and the same nodes for the simulator.
-pub(super) struct BothTimes<W: Workload> {
+pub(crate) struct BothTimes<W: Workload> {
     pub real: Check<MaelstromNode<W>>,
     simulated: SimulatedMaelstrom,
 }
 
 impl<W: Workload> BothTimes<W> {
-    pub(super) fn join(self) -> Check<AnyNode> {
-        self.real.with_virtual_time(self.simulated)
-    }
-
-    /// Like [`BothTimes::join`], but linearizability cannot be added later, so its checker is not compiled for `W`.
+    /// A check that can run in both kinds of time. Linearizability cannot be added later, so its checker is not compiled for `W`.
     pub(super) fn erase(self) -> Check<AnyNode> {
         self.real.erase().with_virtual_time(self.simulated)
     }
@@ -188,7 +153,6 @@ fn default_shape(workload: &str, options: &Options) -> Shape {
     };
     let timing =
         Timing { latency, client_timeout, client_latency: Duration::ZERO, ..LEGACY_TIMING };
-    let timing = if options.is_legacy { LEGACY_TIMING } else { timing };
     let (nodes_min, operations, faults) = (Some(Shape::DEFAULT.nodes), 4..=30, 1..=3);
     Shape { nodes_min, operations, faults, long: false, claim, timing, ..Shape::DEFAULT }
 }

@@ -21,7 +21,6 @@ use schism_properties::judge::Property;
 use schism_properties::judge::workload::verdict;
 use schism_properties::judge::workload::{Isolation, Level};
 use schism_recording::observation::Observation;
-use schism_search::any_node::AnyNode;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -76,30 +75,6 @@ impl SharedWorkload {
             Self::TxnRwRegister => "isolated transactions on registers",
             Self::TxnListAppend => "isolated transactions on lists",
         }
-    }
-
-    /// A check of this workload; see [`check_with`](super::check_with).
-    ///
-    /// # Errors
-    /// An option is invalid, or has no meaning for this workload.
-    pub fn check(
-        self,
-        command: &[String],
-        options: &[(&str, &str)],
-    ) -> Result<Check<MaelstromNode<Self>>, Error> {
-        Ok(self.build(command, options)?.real)
-    }
-
-    /// Like [`SharedWorkload::check`], for a check that can run in virtual time, too.
-    #[doc(hidden)]
-    // Only a caller then compiles the checker of linearizability for this type.
-    #[inline]
-    pub fn check_in_both_times(
-        self,
-        command: &[String],
-        options: &[(&str, &str)],
-    ) -> Result<Check<AnyNode>, Error> {
-        Ok(self.build(command, options)?.join())
     }
 
     pub(super) fn build(

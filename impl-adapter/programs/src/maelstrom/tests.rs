@@ -1,9 +1,9 @@
 //! Runs written schedules on small nodes in Python, and judges written histories. The tests of the
 //! command search the same nodes.
 
-use super::check_in_both_times;
+use super::runner::build_workload;
 use super::workload::{quote_long_numbers, read_outcome};
-use super::{Broadcast, Echo, GCounter, Kafka, LinKv, SharedWorkload, Workload, check};
+use super::{Broadcast, Echo, GCounter, Kafka, LinKv, SharedWorkload, Workload};
 use schism::check::{Check, RunVerdict};
 use schism::history::{History, Moment, Operation, Outcome};
 use schism::internal::env_var;
@@ -33,11 +33,13 @@ fn python(file: &str, mode: &str) -> Vec<String> {
 }
 
 fn nodes<W: Workload>(file: &str, mode: &str) -> Check<AnyNode> {
-    check_in_both_times::<W>(&python(file, mode), &[], |_| Vec::new()).expect("it has no options")
+    build_workload::<W>(&python(file, mode), &[], |_| Vec::new())
+        .expect("it has no options")
+        .erase()
 }
 
 fn shared(workload: SharedWorkload, mode: &str, options: &[(&str, &str)]) -> Check<AnyNode> {
-    workload.check_in_both_times(&python(NODE, mode), options).expect("the options are valid")
+    workload.build(&python(NODE, mode), options).expect("the options are valid").erase()
 }
 
 /// The check in virtual time, and in the soak in real time, too.
@@ -115,11 +117,10 @@ fn the_requests_of_the_checker_do_not_repair_lost_values() {
 
 #[test]
 #[ignore = "needs real time and python3"]
-fn schedules_and_programs_of_the_first_release_get_its_messages() {
+fn schedules_of_the_first_release_get_its_messages() {
     let saved = "nodes 1  quiet  linger 20ms";
     assert_eq!(verdict(&nodes::<Kafka>(NODE, "legacy"), saved, &["c0 -> n1 send k1 5"]), "pass");
-    let program = check::<Echo>(&python(NODE, "legacy"), |_| Vec::new()).erase();
-    assert_eq!(verdict(&program, HEADER, &["c0 -> n2 echo 5"]), "pass");
+    assert_eq!(verdict(&nodes::<Echo>(NODE, "legacy"), saved, &["c0 -> n1 echo 5"]), "pass");
 }
 
 #[test]

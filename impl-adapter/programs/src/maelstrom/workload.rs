@@ -30,7 +30,7 @@ pub trait Workload: Spec {
     }
 
     /// Changes the body of a request to the form that Maelstrom's own clients send.
-    /// [`check_with`](super::check_with) calls this, and [`check`](super::check) does not.
+    /// The legacy messages of old saved failures do not use it.
     fn match_maelstrom(_body: &mut Value) {}
 
     /// Whether nodes may answer this read with old data until the end of the run. As in Maelstrom, a

@@ -35,7 +35,7 @@ use schism_simulator::Recording;
 use schism_target_file::disturbances::{self, Resource};
 use schism_target_file::faults::{fault_support, impossible_fault};
 use schism_target_file::own_operations::OwnOperations;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -73,7 +73,7 @@ struct ProcessFactory {
 }
 
 impl System {
-    /// A check of this system. It starts a new cluster for each case.
+    /// A check of this system in real time, with the workload put-get. It starts a new cluster for each case.
     pub fn check(self, save_history: SaveHistory) -> Check<Process> {
         let system = self.with_working_version(TimeKind::Real).into_topology();
         check_with_promise(system, save_history)
@@ -107,18 +107,6 @@ impl System {
         Ok(check.with_time_of(&erased))
     }
 
-    /// A check of the `workload` that the target file names. Returns `None` if it names none; use
-    /// [`System::check`] then, or [`System::check_as`] for `put-get-delete`.
-    #[must_use]
-    pub fn workload_check(
-        &self,
-        save_history: SaveHistory<AnyWorkload>,
-    ) -> Option<Check<External<AnyWorkload>>> {
-        self.topology.load.workload?;
-        let system = self.clone().with_working_version(TimeKind::Real).into_topology();
-        Some(check_with_promise(system, save_history))
-    }
-
     /// A check of this system and its workload in virtual time.
     ///
     /// ```no_run
@@ -135,20 +123,15 @@ impl System {
     /// A trial without faults shows that the simulator cannot run the system. The error names the cause.
     pub fn simulate(self) -> Result<Check<SimulatedProcess>, Error> {
         let system = self.with_working_version(TimeKind::Virtual);
-        in_virtual_time(system.check_in_both_times(|_| Vec::new(), |_| Vec::new()))
+        in_virtual_time(system.check_in_both_times())
     }
 
-    /// A check of this system and its workload that can run in both kinds of time; see [`Check::choose_time`].
-    #[doc(hidden)]
-    pub fn check_in_both_times(
-        self,
-        save_history: SaveHistory,
-        save_workload_history: SaveHistory<AnyWorkload>,
-    ) -> Check<AnyNode> {
-        self.check_of_file((save_history, |_| Vec::new(), save_workload_history))
+    /// Like [`System::check_of_file`], but it saves no histories.
+    pub(super) fn check_in_both_times(self) -> Check<AnyNode> {
+        self.check_of_file((|_| Vec::new(), |_| Vec::new(), |_| Vec::new()))
     }
 
-    /// Like [`System::check_in_both_times`], and it also saves histories with deletes.
+    /// A check of this system and its workload that can run in both kinds of time, for the command line.
     #[doc(hidden)]
     pub fn check_of_file(self, saves: SaveHistories) -> Check<AnyNode> {
         let (save_history, save_delete_history, save_workload_history) = saves;
@@ -161,19 +144,6 @@ impl System {
             .or_else(|| erased_check::<Stream>(&system, Box::new(|_| Vec::new())))
             .or_else(|| erased_check(&system, Box::new(save_history)))
             .expect("each target file has one of these workloads")
-    }
-
-    /// Reads a target file for a command line. If the file needs namespaces, this may start the process again with
-    /// more rights.
-    ///
-    /// # Errors
-    /// As for [`System::read`].
-    #[doc(hidden)]
-    pub fn read_with_rights(path: &Path, known: &[(&str, &str)]) -> Result<System, Error> {
-        let mut system = System::read(path, known)?;
-        // Only real time needs the rights and the tools for namespaces.
-        system.topology.network_obstacle = system.restart_with_rights().err();
-        Ok(system)
     }
 }
 

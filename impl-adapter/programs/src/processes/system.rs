@@ -64,21 +64,6 @@ impl System {
         json_schema()
     }
 
-    /// Validates a target file without starting its programs. Returns the resolved file as TOML, or all errors; and
-    /// the same as a JSON object with `keys`, `errors` and `warnings`.
-    #[doc(hidden)]
-    pub fn resolve(
-        path: &Path,
-        known: &[(&str, &str)],
-    ) -> (Result<String, Error>, serde_json::Value) {
-        show(path, known, &InstalledTools, |topology| {
-            let mut check =
-                System::new(topology).check_in_both_times(|_| Vec::new(), |_| Vec::new());
-            check.set_time(TimeKind::Virtual);
-            check.subject.availability_problem()
-        })
-    }
-
     /// The first program of the target file that is not installed.
     #[must_use]
     pub fn missing_program(&self) -> Option<&str> {
@@ -88,13 +73,42 @@ impl System {
     pub(super) fn into_topology(self) -> Topology {
         Topology { install: self.install, ..self.topology }
     }
+}
+
+/// Only for the command line.
+#[doc(hidden)]
+impl System {
+    /// Validates a target file without starting its programs. Returns the resolved file as TOML, or all errors; and
+    /// the same as a JSON object with `keys`, `errors` and `warnings`.
+    pub fn resolve(
+        path: &Path,
+        known: &[(&str, &str)],
+    ) -> (Result<String, Error>, serde_json::Value) {
+        show(path, known, &InstalledTools, |topology| {
+            let mut check = System::new(topology).check_in_both_times();
+            check.set_time(TimeKind::Virtual);
+            check.subject.availability_problem()
+        })
+    }
+
+    /// Reads a target file for a command line. If the file needs namespaces, this may start the process again with
+    /// more rights.
+    ///
+    /// # Errors
+    /// As for [`System::read`].
+    pub fn read_with_rights(path: &Path, known: &[(&str, &str)]) -> Result<System, Error> {
+        let mut system = System::read(path, known)?;
+        // Only real time needs the rights and the tools for namespaces.
+        system.topology.network_obstacle = system.restart_with_rights().err();
+        Ok(system)
+    }
 
     /// Starts this command again, with the rights of root in a user namespace, if the network of the system
     /// needs rights that it lacks. Returns if it has them already.
     ///
     /// # Errors
     /// This machine does not allow such a network, or a program for it is missing.
-    pub fn restart_with_rights(&self) -> Result<(), Error> {
+    fn restart_with_rights(&self) -> Result<(), Error> {
         match self.topology.network {
             NetworkKind::Proxy => Ok(()),
             NetworkKind::Namespaces if self.topology.real_time_obstacle().is_some() => Ok(()),

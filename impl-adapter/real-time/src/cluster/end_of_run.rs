@@ -7,8 +7,8 @@ use crate::runner::quiesce::quiesce;
 use schism::check::RunVerdict;
 use schism::history::History;
 use schism::verdict::Violation;
-use schism::{Fact, Node, NodeId};
-use schism_recording::trace::{End, Trace};
+use schism::{Node, NodeId};
+use schism_recording::trace::Trace;
 use schism_search::any_node::{erase_trace, restore_trace};
 use schism_simulator::ending::{HealedCluster, Rules, find_violation};
 use std::io::Result;
@@ -83,19 +83,5 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
         let mut trace = self.state.into_trace();
         trace.remarks.unsettled = self.stall.inconclusive_reason(self.settings.max_host_stall);
         trace
-    }
-
-    /// Whether this node reported that it applied this request.
-    pub fn has_applied(&self, node: NodeId, request: schism::RequestId) -> bool {
-        self.state.recorder.trace.facts.iter().any(|record| {
-            record.node == node
-                && matches!(&record.fact, Fact::Applied { entry, .. }
-                    if entry.request == Some(request))
-        })
-    }
-
-    /// Ends the run. Only the first end counts.
-    pub fn end(&mut self, end: End) {
-        self.state.recorder.end(end);
     }
 }

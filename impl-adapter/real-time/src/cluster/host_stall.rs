@@ -22,7 +22,7 @@ pub struct HostStall {
 
 impl HostStall {
     /// Records a wait that ended at `at`.
-    pub fn record_wait(&mut self, late: Duration, at: Time) {
+    pub(super) fn record_wait(&mut self, late: Duration, at: Time) {
         if late > self.longest {
             (self.longest, self.ended_at) = (late, at);
         }
@@ -31,7 +31,12 @@ impl HostStall {
     /// Adds work that was done until `now`. Returns `None` until the measuring window has lasted
     /// for `window`, and also if it had enough idle time. Otherwise returns the total length of the
     /// windows in a row that had hardly any.
-    pub fn record_work(&mut self, work: Duration, now: Time, window: Duration) -> Option<Duration> {
+    pub(super) fn record_work(
+        &mut self,
+        work: Duration,
+        now: Time,
+        window: Duration,
+    ) -> Option<Duration> {
         let (since, done) = &mut self.window;
         *done += work;
         let passed = now.since(*since);
@@ -45,7 +50,7 @@ impl HostStall {
     }
 
     /// Why a missed time limit proves nothing; `None` if no wait was longer than `allowed`.
-    pub fn inconclusive_reason(&self, allowed: Duration) -> Option<String> {
+    pub(super) fn inconclusive_reason(&self, allowed: Duration) -> Option<String> {
         let ms = |time: Duration| time.as_micros().div_ceil(1_000);
         (self.longest > allowed).then(|| {
             format!(

@@ -2,8 +2,7 @@
 
 use super::{LiveCluster, Wire};
 use crate::runner::backend::update_links;
-use crate::runner::state::ActiveLinkFault;
-use crate::{Direction, FaultyTransport, LinkFaults, PartitionState, Transport};
+use crate::{Direction, FaultyTransport, LinkFaults, Transport};
 use schism::{Node, NodeId, Role};
 use schism_core::fault::{LinkFault, Overflow};
 use schism_recording::fault_timeline::recorder::ObservedCluster;
@@ -35,7 +34,7 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
         if let Some(transport) = self.transport(from).filter(|_| from != to) {
             transport.set_faults(Direction::To(to), faults);
         }
-        self.record_changes();
+        update_links(self);
     }
 
     /// Adds a fault to those of what `from` sends to `to`.
@@ -54,7 +53,7 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
     /// Ends all cuts.
     pub fn restore_links(&mut self) {
         self.end_cuts();
-        self.record_changes();
+        update_links(self);
     }
 
     fn end_cuts(&mut self) {
@@ -68,38 +67,6 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
         self.state.lasting_faults.clear();
         self.live_nodes.iter().for_each(|member| member.transport.clear_faults());
         self.restore_links();
-    }
-
-    /// Whether anything is cut.
-    pub fn is_partitioned(&self) -> bool {
-        self.live_nodes.iter().any(|member| member.transport.state() == PartitionState::Partitioned)
-    }
-
-    /// Begins a link fault.
-    pub fn begin_link_fault(&mut self, fault: ActiveLinkFault) {
-        self.state.begin_link_fault(fault);
-        update_links(self);
-    }
-
-    /// Ends the link fault that this step caused.
-    pub fn end_link_fault(&mut self, step: usize, from: NodeId, to: NodeId) {
-        self.state
-            .lasting_faults
-            .retain(|fault| (fault.step, fault.from, fault.to) != (step, from, to));
-        update_links(self);
-    }
-
-    /// Cuts the links between the groups, or restores them.
-    pub fn set_groups_cut(&mut self, groups: &[Vec<NodeId>], cut: bool) {
-        let group = |node| groups.iter().position(|group| group.contains(&node));
-        for (from, to) in self.state.pairs() {
-            match group(from).zip(group(to)) {
-                Some((one, other)) if one != other && cut => _ = self.state.links.cut(from, to),
-                Some((one, other)) if one != other => self.state.links.restore(from, to),
-                _ => {}
-            }
-        }
-        update_links(self);
     }
 
     /// Applies what has changed in the state of the links, so that faults by hand stay on the others.
@@ -124,11 +91,6 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
                 self.state.observed_faults.insert((from, to), is_cut);
             }
         }
-    }
-
-    /// Records changes: which nodes are up, who leads, which links have faults.
-    pub fn record_changes(&mut self) {
-        update_links(self);
     }
 }
 

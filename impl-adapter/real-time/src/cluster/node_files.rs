@@ -7,7 +7,7 @@ use std::io::{Error, Result, Write};
 use std::path::{Path, PathBuf};
 
 /// The files of one node. A log is only appended to; a cell is always replaced as a whole.
-pub struct NodeFiles {
+pub(super) struct NodeFiles {
     folder: PathBuf,
     logs: BTreeMap<String, File>,
 }
@@ -20,7 +20,7 @@ impl NodeFiles {
     ///
     /// # Errors
     /// The directory cannot be created.
-    pub fn open(folder: &Path) -> Result<NodeFiles> {
+    pub(super) fn open(folder: &Path) -> Result<NodeFiles> {
         fs::create_dir_all(folder).map_err(|error| with_context("make", folder, &error))?;
         Ok(NodeFiles { folder: folder.to_owned(), logs: BTreeMap::new() })
     }
@@ -29,7 +29,7 @@ impl NodeFiles {
     ///
     /// # Errors
     /// The directory or a file cannot be read.
-    pub fn read(&self) -> Result<Vec<SavedFile>> {
+    pub(super) fn read(&self) -> Result<Vec<SavedFile>> {
         self.read_all().map_err(|error| with_context("read", &self.folder, &error))
     }
 
@@ -52,7 +52,7 @@ impl NodeFiles {
     ///
     /// # Errors
     /// Writing failed, for example because the disk is full.
-    pub fn write(&mut self, file: &str, bytes: &[u8], is_cell: bool) -> Result<()> {
+    pub(super) fn write(&mut self, file: &str, bytes: &[u8], is_cell: bool) -> Result<()> {
         let written = self.write_file(file, bytes, is_cell);
         written.map_err(|error| with_context("write", &self.folder, &error))
     }
@@ -74,7 +74,7 @@ impl NodeFiles {
     ///
     /// # Errors
     /// Syncing failed.
-    pub fn sync(&mut self, file: &str) -> Result<()> {
+    pub(super) fn sync(&mut self, file: &str) -> Result<()> {
         self.make_durable(file).map_err(|error| with_context("sync", &self.folder, &error))
     }
 

@@ -68,7 +68,6 @@ async fn a_minority_cannot_commit_and_all_get_well_again() {
     let with = cluster.nodes().find(|node| *node != leader).expect("there are five");
     let rest: Vec<NodeId> = cluster.nodes().filter(|node| ![leader, with].contains(node)).collect();
     cluster.partition(&[vec![leader, with], rest.clone()]);
-    assert!(cluster.is_partitioned());
     assert!(!put(&mut cluster, leader, 2).await);
     pass(&mut cluster, 2_000).await;
     let [other] = leaders(&cluster)[..] else { panic!("one leads") };

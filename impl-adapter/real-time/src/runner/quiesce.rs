@@ -40,7 +40,6 @@ pub async fn quiesce<B: Backend + HealedCluster<<B as Backend>::Node>>(
 }
 
 /// The quiesce phase of a cluster without clients: its nodes only have to become ready.
-#[doc(hidden)]
 pub async fn quiesce_without_clients(backend: &mut impl Backend) -> Result<()> {
     recover(backend).await?;
     backend.await_restarts().await?;
@@ -58,7 +57,6 @@ fn doubt_actions(backend: &mut impl Backend, has_written: bool) -> bool {
 }
 
 /// Ends all faults and waits for the nodes, unless that has been done already.
-#[doc(hidden)]
 pub async fn recover(backend: &mut impl Backend) -> Result<()> {
     if backend.state().quiesced_at.is_some() {
         return Ok(());

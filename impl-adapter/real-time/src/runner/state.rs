@@ -368,7 +368,6 @@ impl<N: Node> ClusterState<N> {
 
     /// Records the last error of a node's check, for the failure that is recorded next. That counts only if it is the
     /// first failure.
-    #[doc(hidden)]
     pub fn record_check_error(&mut self, error: Option<String>) {
         let remarks = &mut self.recorder.trace.remarks;
         if remarks.violation.is_none() {

@@ -41,7 +41,7 @@ impl System {
 
     /// Starts a cluster without faults.
     fn try_setup(&self, time: Option<TimeKind>) -> Result<(), String> {
-        let check = self.clone().check_in_both_times(|_| Vec::new(), |_| Vec::new());
+        let check = self.clone().check_in_both_times();
         let mut check = check.survives(Nemesis::NONE);
         let run = |check: &mut Check<AnyNode>| {
             check.subject.clone().prepare().map_err(|error| error.to_string())?;

@@ -23,7 +23,7 @@ impl Workload for PutGet {
         } else if system.load.has_streams {
             Some("the workload stream needs `System::simulate`, or `Stream`")
         } else if system.load.workload.is_some() {
-            Some("a system with a `workload` needs `System::workload_check`")
+            Some("a system with a `workload` needs `System::simulate`, or `AnyWorkload`")
         } else if system.load.operations.is_some() {
             Some("a system with `operations` needs `System::simulate`, or a `JsonSpec`")
         } else {
