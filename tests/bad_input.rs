@@ -4,12 +4,12 @@
 use crate::isolated_check;
 use crate::nodes::{Payload, Quirk, Store, no_quirk, store};
 use schism::check::{self, CheckReport};
-use schism::fault::{Fault, Target};
 use schism::history::{Operation, Outcome};
-use schism::schedule::{Action, Step, When};
 use schism::spec::kv::{Answer, Op, Put, PutGet};
 use schism::trace::End;
 use schism::{ClientId, Event, NodeId, Schedule, Time};
+use schism_core::fault::{Fault, Target};
+use schism_core::schedule::{Action, Step, When};
 use schism_simulator::{Recording, execute};
 use std::path::PathBuf;
 use std::time::Duration;

@@ -6,10 +6,10 @@ use crate::bad_input::TempFolder;
 use crate::isolated_check;
 use crate::nodes::{Quirk, Store, no_quirk, store};
 use schism::check::{CheckReport, CheckVerdict, ReplayResult};
-use schism::judge::view_properties::Always;
 use schism::observation::Observation;
 use schism::spec::kv::{Get, Put};
 use schism::{Error, Event, Property, Verdict};
+use schism_properties::judge::view_properties::Always;
 use std::fs;
 use std::path::{Path, PathBuf};
 

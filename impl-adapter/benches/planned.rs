@@ -2,11 +2,12 @@
 
 use plan::{CLIENT_TIMEOUT, Counts, LATENCY, LINGER, Plan, Step};
 use schism::check::{Check, RunVerdict};
-use schism::fault::{Fault, Target};
 use schism::history::Outcome;
 use schism::node::Op;
-use schism::schedule::{self, Action, When};
 use schism::{ClientId, Nemesis, Node, NodeId, Schedule, Seed, Time};
+use schism_core::fault::{Fault, Target};
+use schism_core::schedule;
+use schism_core::schedule::{Action, When};
 use std::time::Duration;
 
 #[path = "baselines/src/plan.rs"]

@@ -7,8 +7,6 @@ use map::{Bug, Replica, replicas};
 use schism::check::{CheckReport, CheckVerdict, RunVerdict};
 use schism::history::{Moment, Operation, Outcome};
 use schism::internal::External;
-use schism::judge::EventuallyConsistent;
-use schism::observation::observe;
 use schism::spec::counter::Counter;
 use schism::spec::kv::Answer;
 use schism::spec::kv_delete::PutGetDelete;
@@ -17,6 +15,8 @@ use schism::trace::{End, Recording};
 use schism::{
     Check, ClientId, ConsistencyModel, NodeId, Property, RequestId, Spec, Time, Trace, Verdict,
 };
+use schism_properties::judge::EventuallyConsistent;
+use schism_recording::observation::observe;
 use schism_test_scale::cases;
 use std::time::Duration;
 

@@ -2,19 +2,20 @@
 //! reference model must accept them all.
 
 use schism::check::{Check, CheckReport, CheckVerdict};
-use schism::fact::{
-    Accuracy, Entry, Fact, FactRecord, Field, NodeSet, ProtocolMessage, ReportedFact,
-};
-use schism::judge::refines::{Model, RefinementResult};
-use schism::judge::replication::Reference;
-use schism::observation::{Observation, observe};
+use schism::fact::{Entry, Fact, FactRecord, NodeSet, ProtocolMessage};
+use schism::observation::Observation;
 use schism::seed::{Draws, Seed};
-use schism::trace::{Recording, Remarks};
+use schism::trace::Recording;
 use schism::{Property, Trace, Verdict};
+use schism_properties::judge::refines::{Model, RefinementResult};
+use schism_properties::judge::replication::Reference;
 use schism_protocols::Raft;
 use schism_raft::raft_rs::Server;
 use schism_raft::{Config, targets};
 use schism_recording::fact_reader::{FactReader, Record};
+use schism_recording::observation::observe;
+use schism_recording::trace::Remarks;
+use schism_reference::fact::{Accuracy, Field, ReportedFact};
 use schism_test_scale::cases;
 
 const KINDS: [&str; 9] = [

@@ -4,15 +4,18 @@
 use crate::isolated_check;
 use lock::{Lock, Server, Variant};
 use schism::check::{Check, CheckReport, CheckVerdict};
-use schism::fact::{Fact, FactLine, FactRecord, ReportedFact};
+use schism::fact::{Fact, FactLine, FactRecord};
 use schism::history::Moment;
-use schism::judge::refines::{self, RefinementResult};
-use schism::judge::{Linearizable, Property};
+use schism::judge::Property;
 use schism::observation::Observation;
 use schism::verdict::{Verdict, Violation};
 use schism::{Io, Nemesis, NodeId, Time};
+use schism_properties::judge::Linearizable;
+use schism_properties::judge::refines;
+use schism_properties::judge::refines::RefinementResult;
 use schism_protocols::CustomModel;
 use schism_protocols::refinement::{NO_STEP, RefinementModel};
+use schism_reference::fact::ReportedFact;
 
 pub(crate) mod lock;
 #[path = "../../docs/howto/locks/model.rs"]

@@ -2,9 +2,10 @@
 
 use crate::isolated_check;
 use schism::check::{Check, CheckReport, CheckVerdict};
-use schism::judge::workload::Delivery::{self, AtLeastOnce, ExactlyOnce};
+use schism::judge::workload::Delivery;
 use schism::spec::stream::{Answer, Message, Op, Stream};
 use schism::{Event, Io, Nemesis, Node, NodeId, Time};
+use schism_properties::judge::workload::Delivery::{AtLeastOnce, ExactlyOnce};
 use schism_search::saved_failure::SavedFailure;
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,8 +1,9 @@
 //! Tests that the manual and `list faults` say what the runners declare, and show each word of a claim.
 
 use schism::Nemesis;
-use schism::fault::{FaultKind, HostFault};
+use schism::fault::FaultKind;
 use schism::internal::{Capabilities, FaultSupport};
+use schism_core::fault::HostFault;
 
 // These crates take long to compile, and their declarations need nothing else of them.
 #[path = "../../impl-adapter/openraft/src/faults.rs"]

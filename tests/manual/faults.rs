@@ -2,8 +2,9 @@
 //! belongs to the kind that its section names, and no kind is missing.
 
 use schism::fault::FaultKind;
-use schism::schedule::{Action, Schedule};
+use schism::schedule::Schedule;
 use schism::spec::kv;
+use schism_core::schedule::Action;
 use std::collections::BTreeSet;
 
 const PAGE: &str = include_str!("../../docs/reference/faults.md");

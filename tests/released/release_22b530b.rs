@@ -5,9 +5,7 @@ use super::command_line::assert_matches;
 use super::store::correct;
 use super::{copy_stored, stored, stored_texts};
 use schism::Error;
-use schism::check::Check;
 use schism::schedule::Schedule;
-use schism::spec::kv::PutGet;
 use schism_commands::{Cli, cli};
 use schism_history::formats::{self, Options, Source};
 use schism_history::linearizability::{self, Finding};
@@ -144,4 +142,3 @@ fn packages_keep_their_names_and_features() {
         assert!(package["features"][feature].is_array(), "{name}/{feature}");
     }
 }
-

@@ -6,7 +6,6 @@ use schism::schedule::Schedule;
 use schism_live::processes::System;
 use std::path::PathBuf;
 
-
 #[test]
 fn results_keep_their_json_keys() {
     run_table(include_str!("release_9efb278/json_keys.tsv"));

@@ -2,14 +2,15 @@
 //! faults.
 
 use schism::check::{Check, check_on};
-use schism::fault::{Fault, FaultKind, Target};
+use schism::fault::FaultKind;
 use schism::internal::{Capabilities, External, Runner};
-use schism::schedule::{Action, Anchor, When};
 use schism::seed::Draws;
 use schism::spec::kv::{Get, Op, Put, PutGet};
 use schism::time::Time;
 use schism::trace::{End, Recording};
 use schism::{Error, Nemesis, Schedule, Seed, Trace};
+use schism_core::fault::{Fault, Target};
+use schism_core::schedule::{Action, Anchor, When};
 use schism_search::generate::{CaseStyle, Focus, Routing, SteadyLoad};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -154,7 +155,7 @@ fn requests_go_where_the_runner_says() {
 #[test]
 fn a_steady_load_has_its_rate_and_ends_each_fault_before_the_next() {
     for case in cases(CaseStyle::SteadyLoad(LOAD), "partitions", [20, 3, 5]) {
-        let rate = |step: &schism::schedule::Step<Op>| match &step.action {
+        let rate = |step: &schism_core::schedule::Step<Op>| match &step.action {
             Action::Load(load) => 1.0 / load.every.as_secs_f64(),
             _ => 0.0,
         };

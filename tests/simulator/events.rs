@@ -2,14 +2,17 @@
 
 use crate::nodes::{Behaviour, Payload, Store};
 use schism::check::RunVerdict;
-use schism::fault::{CrashPoint, EffectKind, Fault, FaultKind, Nemesis};
+use schism::fault::{FaultKind, Nemesis};
 use schism::history::Outcome;
 use schism::id::{ClientId, NodeId};
-use schism::node::{Event, Io, Node, Role, Unreliable};
-use schism::schedule::{Action, Anchor, Schedule, Step, When};
+use schism::node::{Event, Io, Node, Role};
+use schism::schedule::Schedule;
 use schism::spec::kv::{Answer, Get, Op, Put, PutGet};
 use schism::time::Time;
 use schism::trace::{End, EventKind, Trace};
+use schism_core::fault::{CrashPoint, EffectKind, Fault};
+use schism_core::node::Unreliable;
+use schism_core::schedule::{Action, Anchor, Step, When};
 use schism_simulator::{Recording, execute};
 use std::convert::identity;
 use std::time::Duration;
@@ -97,7 +100,7 @@ pub(super) fn values(trace: &Trace<Store>) -> Vec<Outcome<Answer>> {
     operations.map(|operation| operation.outcome.clone()).collect()
 }
 
-fn node(n: u32) -> schism::fault::Target {
+fn node(n: u32) -> schism_core::fault::Target {
     NodeId(n).into()
 }
 
@@ -205,8 +208,8 @@ fn faults_outside_the_claim_have_no_effect() {
 
 #[test]
 fn a_role_is_resolved_when_the_step_happens() {
-    let isolate = Fault::Isolate { node: schism::fault::Target::Role("leader".to_owned()) };
-    let nobody = Fault::Isolate { node: schism::fault::Target::Role("learner".to_owned()) };
+    let isolate = Fault::Isolate { node: schism_core::fault::Target::Role("leader".to_owned()) };
+    let nobody = Fault::Isolate { node: schism_core::fault::Target::Role("learner".to_owned()) };
     let trace = run(vec![at(1, fault(isolate)), at(2, fault(nobody))]);
     assert_eq!(trace.steps[0].node, Some(NodeId(1)));
     assert_eq!(trace.steps[1].note.as_deref(), Some("nobody is learner"));

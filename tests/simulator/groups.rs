@@ -2,12 +2,13 @@
 
 use crate::nodes::{Behaviour, Payload, Store, no_quirk, store};
 use schism::check::{Check, CheckVerdict};
-use schism::fact::{Entry, Field, ReportedFact};
-use schism::judge::replication::Reference;
-use schism::observation::observe;
+use schism::fact::Entry;
 use schism::scenario::{Scenario, crash, secs};
 use schism::spec::kv::Put;
 use schism::{Event, Fact, Io, Nemesis, NodeId, Property, Role, Time, Trace, Verdict};
+use schism_properties::judge::replication::Reference;
+use schism_recording::observation::observe;
+use schism_reference::fact::{Field, ReportedFact};
 use schism_simulator::{Recording, execute};
 use std::time::Duration;
 

@@ -7,7 +7,8 @@ use schism::history::Outcome;
 use schism::node::{Event, Io};
 use schism::schedule::Schedule;
 use schism::spec::kv::{Answer, Get, Put};
-use schism::trace::{LossCause, MessageFault, Trace};
+use schism::trace::Trace;
+use schism_recording::trace::{LossCause, MessageFault};
 use schism_simulator::{Op, Recording, execute};
 use std::collections::BTreeMap;
 

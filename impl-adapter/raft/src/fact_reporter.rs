@@ -11,9 +11,10 @@
 
 use crate::state_machine::Command;
 use ::raft::eraftpb::{Entry, Message, MessageType};
-use schism::fact::{self, ProtocolMessage};
+use schism::fact::ProtocolMessage;
 use schism::seed::StableHasher;
 use schism::{Fact, Io, Node, NodeId};
+use schism_reference::fact;
 use std::hash::Hasher;
 
 /// Converts an entry into a fact for the reference model.

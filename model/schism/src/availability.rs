@@ -1,5 +1,3 @@
 //! The claim that a system serves while some of its nodes are away, and its text.
 
-#[doc(hidden)]
-pub use schism_core::availability::*;
 pub use schism_core::availability::{Adversity, Availability, Guarantee};

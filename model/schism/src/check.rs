@@ -11,7 +11,7 @@
 
 use crate::engine::subject::policy::Policy;
 use crate::engine::subject::simulation::{Boot, SimulatorRunner};
-use crate::internal::{Capabilities, CoverageModel, FaultSupport, Runner, Settings, Subject};
+use crate::internal::{CoverageModel, Subject};
 use schism_core::availability::Availability;
 use schism_core::fault::Nemesis;
 use schism_core::metric::{Bound, Metric, MetricLimit};
@@ -61,7 +61,10 @@ mod workload;
 pub use crate::engine::explain::report::ReplayResult;
 pub use crate::engine::explain::report::{CheckReport, CheckVerdict, CounterexampleSummary};
 pub use crate::engine::run::run_scenario::ScenarioResult;
+pub use crate::engine::settings::{Settings, Thoroughness};
 pub use crate::engine::subject::RunVerdict;
+pub use crate::engine::subject::capabilities::{Capabilities, FaultSupport};
+pub use crate::engine::subject::runner::Runner;
 pub use manual_cluster::Cluster;
 pub use proptest_strategy::{ScheduleTree, Schedules, schedules};
 pub use run_methods::Cases;
@@ -367,30 +370,6 @@ impl<N: Node> Check<N> {
         self
     }
 
-    /// Declares the faults that the nodes of an adapter can have in the simulator.
-    #[doc(hidden)]
-    pub fn with_node_faults(
-        self,
-        support: fn(schism_core::fault::FaultKind) -> FaultSupport,
-    ) -> Check<N> {
-        self.declare(|capabilities| capabilities.with_faults(support))
-    }
-
-    /// Declares that the nodes of an adapter have real files, whose pages can reach the disk in any order.
-    #[doc(hidden)]
-    pub fn with_files(self) -> Check<N> {
-        self.declare(Capabilities::with_files)
-    }
-
-    /// Declares that the nodes of an adapter run on the simulated kernel, whose version saved failures record.
-    #[doc(hidden)]
-    pub fn with_kernel(self) -> Check<N> {
-        self.declare(|mut capabilities| {
-            capabilities.has_kernel = true;
-            capabilities
-        })
-    }
-
     /// Changes the capabilities of the simulator for the check's own nodes.
     fn declare(mut self, change: impl FnOnce(Capabilities) -> Capabilities) -> Check<N> {
         let simulation = self.subject.simulation().clone();
@@ -472,15 +451,6 @@ impl<N: Node> Check<N> {
         self.shape(|shape| (shape.faults, shape.long) = (faults, false))
     }
 
-    /// Sets the numbers of operations and faults for cases in real time. In virtual time, they limit no walk.
-    #[doc(hidden)]
-    pub fn with_usual_sizes(self, [operations, faults]: [RangeInclusive<u32>; 2]) -> Check<N> {
-        let mut check = self.operations(operations.clone()).faults(faults.clone());
-        check.subject.defaults.usual_sizes =
-            Limits { operations: Some(operations), faults: Some(faults) };
-        check
-    }
-
     /// Delays all generated steps by this time, for a cluster that takes long to form. Shrinking may
     /// still move steps into this time.
     pub fn warm_up(mut self, time: Duration) -> Check<N> {
@@ -499,21 +469,6 @@ impl<N: Node> Check<N> {
             self.subject.invalid_setting.get_or_insert(error);
         }
         self.subject.promises.longest_timeout = Some(time);
-        self
-    }
-
-    /// Sets the time to settle for an adapter. Unlike one that the user chose, it grows with the timeouts
-    /// of the nodes.
-    #[doc(hidden)]
-    pub fn with_default_settle(mut self, settle: Duration) -> Check<N> {
-        self.subject.defaults.default_settle = Some(settle);
-        self.shape(|shape| shape.timing.settle = settle)
-    }
-
-    /// Takes the time to settle as the user's choice, even if it equals a default.
-    #[doc(hidden)]
-    pub fn with_chosen_settle(mut self) -> Check<N> {
-        self.subject.defaults.default_settle = None;
         self
     }
 
@@ -601,6 +556,51 @@ impl<N: Node> Check<N> {
 
     pub(crate) fn shape(mut self, change: impl FnOnce(&mut Shape)) -> Check<N> {
         change(&mut self.subject.shape);
+        self
+    }
+}
+
+#[doc(hidden)]
+impl<N: Node> Check<N> {
+    /// Declares the faults that the nodes of an adapter can have in the simulator.
+    pub fn with_node_faults(
+        self,
+        support: fn(schism_core::fault::FaultKind) -> FaultSupport,
+    ) -> Check<N> {
+        self.declare(|capabilities| capabilities.with_faults(support))
+    }
+
+    /// Declares that the nodes of an adapter have real files, whose pages can reach the disk in any order.
+    pub fn with_files(self) -> Check<N> {
+        self.declare(Capabilities::with_files)
+    }
+
+    /// Declares that the nodes of an adapter run on the simulated kernel, whose version saved failures record.
+    pub fn with_kernel(self) -> Check<N> {
+        self.declare(|mut capabilities| {
+            capabilities.has_kernel = true;
+            capabilities
+        })
+    }
+
+    /// Sets the numbers of operations and faults for cases in real time. In virtual time, they limit no walk.
+    pub fn with_usual_sizes(self, [operations, faults]: [RangeInclusive<u32>; 2]) -> Check<N> {
+        let mut check = self.operations(operations.clone()).faults(faults.clone());
+        check.subject.defaults.usual_sizes =
+            Limits { operations: Some(operations), faults: Some(faults) };
+        check
+    }
+
+    /// Sets the time to settle for an adapter. Unlike one that the user chose, it grows with the timeouts
+    /// of the nodes.
+    pub fn with_default_settle(mut self, settle: Duration) -> Check<N> {
+        self.subject.defaults.default_settle = Some(settle);
+        self.shape(|shape| shape.timing.settle = settle)
+    }
+
+    /// Takes the time to settle as the user's choice, even if it equals a default.
+    pub fn with_chosen_settle(mut self) -> Check<N> {
+        self.subject.defaults.default_settle = None;
         self
     }
 }

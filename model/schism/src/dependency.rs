@@ -38,6 +38,4 @@
 //! cluster that lacks the dependency or the application. Schedules can name it: `crash database`,
 //! `disturb database refuse for 1s`.
 
-#[doc(hidden)]
-pub use schism_core::dependency::*;
 pub use schism_core::dependency::{Call, Dependency, Service, Timer, WithDependency, dependency};

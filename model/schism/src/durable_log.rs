@@ -65,9 +65,9 @@ pub struct Written {
     changes: Vec<Change>,
 }
 
+#[doc(hidden)]
 impl Written {
     /// For a write whose term and vote another write reports.
-    #[doc(hidden)]
     pub fn without_vote(self) -> Written {
         Written { vote: None, ..self }
     }
@@ -111,54 +111,6 @@ impl<F: LogFormat> DurableLog<F> {
         let mut log = DurableLog::recover(initial_config, true, io);
         log.report_start(log.contents.summary().position.index, io);
         log
-    }
-
-    /// The first part of [`DurableLog::open`]. Without the sync, a power loss could take what the node has read.
-    #[doc(hidden)]
-    pub fn recover<N: Node>(
-        initial_config: Option<Config>,
-        syncs: bool,
-        io: &mut Io<N>,
-    ) -> DurableLog<F> {
-        let (mut contents, mut file) = (Contents::default(), "wal".to_owned());
-        // Writing continues in the next file after a torn record. Saved failures depend on this layout.
-        for number in 1.. {
-            let bytes = io.disk().read(&file);
-            let is_whole = records::recover(bytes, &mut contents) == bytes.len();
-            if syncs && !bytes.is_empty() {
-                io.disk().sync(&file);
-            }
-            if is_whole {
-                break;
-            }
-            file = format!("wal.{number}");
-        }
-        let (buffer, unwritten, reported) = Default::default();
-        DurableLog { contents, initial_config, file, buffer, unwritten, reported }
-    }
-
-    /// The second part of [`DurableLog::open`], for a state machine that has applied the entries up to `applied`.
-    #[doc(hidden)]
-    pub fn report_start<N: Node>(&mut self, applied: u64, io: &mut Io<N>) {
-        io.record_fact(Fact::Booted { applied, log_last: self.last_index() });
-        if self.initial_config.is_none() {
-            io.record_fact(Fact::FixedMembers);
-        }
-        // A crash may have come between a write and its facts.
-        let summary = self.contents.summary();
-        if self.contents.snapshot.is_some() {
-            io.record_fact(summary.to_fact());
-        }
-        let mut config = (summary.position.index, summary.config.or(self.initial_config));
-        for entry in &self.contents.entries {
-            let index = F::position(entry).index;
-            io.record_fact(Fact::Appended { index, entry: F::entry_fact(entry) });
-            if let Some(new) = F::entry_config(entry).filter(|_| index > config.0) {
-                config = (index, Some(new));
-            }
-        }
-        self.report_vote((self.state().term, self.state().vote), io);
-        config.1.into_iter().for_each(|it| self.report_configuration(config.0, it, io));
     }
 
     /// The term, the vote and the commit index.
@@ -209,14 +161,6 @@ impl<F: LogFormat> DurableLog<F> {
         self.set_altered_state(state, state);
     }
 
-    /// Lets a mutant store another state than it reports.
-    #[doc(hidden)]
-    pub fn set_altered_state(&mut self, reported: HardState, stored: HardState) {
-        records::add_state(&mut self.buffer, stored);
-        self.contents.state = reported;
-        self.unwritten.vote = Some((reported.term, reported.vote));
-    }
-
     /// Adds an entry, and removes the existing ones from its index on.
     ///
     /// # Panics
@@ -224,22 +168,6 @@ impl<F: LogFormat> DurableLog<F> {
     pub fn append(&mut self, entry: F::Entry) {
         records::add_entry::<F>(&mut self.buffer, &entry);
         self.append_in_memory(entry);
-    }
-
-    /// Lets a mutant report an entry that it does not store.
-    #[doc(hidden)]
-    pub fn append_in_memory(&mut self, entry: F::Entry) {
-        let (index, first, last) =
-            (F::position(&entry).index, self.base().index + 1, self.last_index());
-        self.unwritten.changes.push(Change::Appended(
-            index,
-            F::entry_fact(&entry),
-            F::entry_config(&entry),
-        ));
-        assert!(
-            self.contents.append(entry).is_some(),
-            "entry {index} does not join the log {first}..={last}"
-        );
     }
 
     /// Removes the entries after an index.
@@ -404,9 +332,79 @@ impl<F: LogFormat> DurableLog<F> {
             io.record_fact(Fact::Configured { index, config });
         }
     }
+}
+
+#[doc(hidden)]
+impl<F: LogFormat> DurableLog<F> {
+    /// The first part of [`DurableLog::open`]. Without the sync, a power loss could take what the node has read.
+    pub fn recover<N: Node>(
+        initial_config: Option<Config>,
+        syncs: bool,
+        io: &mut Io<N>,
+    ) -> DurableLog<F> {
+        let (mut contents, mut file) = (Contents::default(), "wal".to_owned());
+        // Writing continues in the next file after a torn record. Saved failures depend on this layout.
+        for number in 1.. {
+            let bytes = io.disk().read(&file);
+            let is_whole = records::recover(bytes, &mut contents) == bytes.len();
+            if syncs && !bytes.is_empty() {
+                io.disk().sync(&file);
+            }
+            if is_whole {
+                break;
+            }
+            file = format!("wal.{number}");
+        }
+        let (buffer, unwritten, reported) = Default::default();
+        DurableLog { contents, initial_config, file, buffer, unwritten, reported }
+    }
+
+    /// The second part of [`DurableLog::open`], for a state machine that has applied the entries up to `applied`.
+    pub fn report_start<N: Node>(&mut self, applied: u64, io: &mut Io<N>) {
+        io.record_fact(Fact::Booted { applied, log_last: self.last_index() });
+        if self.initial_config.is_none() {
+            io.record_fact(Fact::FixedMembers);
+        }
+        // A crash may have come between a write and its facts.
+        let summary = self.contents.summary();
+        if self.contents.snapshot.is_some() {
+            io.record_fact(summary.to_fact());
+        }
+        let mut config = (summary.position.index, summary.config.or(self.initial_config));
+        for entry in &self.contents.entries {
+            let index = F::position(entry).index;
+            io.record_fact(Fact::Appended { index, entry: F::entry_fact(entry) });
+            if let Some(new) = F::entry_config(entry).filter(|_| index > config.0) {
+                config = (index, Some(new));
+            }
+        }
+        self.report_vote((self.state().term, self.state().vote), io);
+        config.1.into_iter().for_each(|it| self.report_configuration(config.0, it, io));
+    }
+
+    /// Lets a mutant store another state than it reports.
+    pub fn set_altered_state(&mut self, reported: HardState, stored: HardState) {
+        records::add_state(&mut self.buffer, stored);
+        self.contents.state = reported;
+        self.unwritten.vote = Some((reported.term, reported.vote));
+    }
+
+    /// Lets a mutant report an entry that it does not store.
+    pub fn append_in_memory(&mut self, entry: F::Entry) {
+        let (index, first, last) =
+            (F::position(&entry).index, self.base().index + 1, self.last_index());
+        self.unwritten.changes.push(Change::Appended(
+            index,
+            F::entry_fact(&entry),
+            F::entry_config(&entry),
+        ));
+        assert!(
+            self.contents.append(entry).is_some(),
+            "entry {index} does not join the log {first}..={last}"
+        );
+    }
 
     /// Lets a mutant change what it has recovered.
-    #[doc(hidden)]
     pub const fn contents_mut(&mut self) -> &mut Contents<F> {
         &mut self.contents
     }

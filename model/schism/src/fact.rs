@@ -17,7 +17,7 @@
 //!
 //! Members of a gossip group report [`Fact::Member`] instead.
 //!
-//! A program reports the same facts as [lines](FactLine). They may be less [accurate](Accuracy).
+//! A program reports the same facts as [lines](FactLine). They may be less accurate.
 //!
 //! Some kinds are *details*. They do not change the run: crash points do not count them, and the
 //! digest ignores them. The reference model checks [`Fact::Truncated`], [`Fact::Matched`],
@@ -26,9 +26,6 @@
 //! [`Fact::Custom`]. They are needed only to compare a run with a model of the protocol, so report
 //! them only if [`Io::wants_detailed_facts`](crate::Io::wants_detailed_facts) is true.
 
-#[doc(hidden)]
-pub use schism_reference::fact::*;
 pub use schism_reference::fact::{
-    Accuracy, Config, Entry, Fact, FactLine, FactRecord, MemberFact, MemberStatus, NodeSet,
-    ProtocolMessage,
+    Config, Entry, Fact, FactLine, FactRecord, MemberFact, MemberStatus, NodeSet, ProtocolMessage,
 };

@@ -13,6 +13,4 @@
 //! }
 //! ```
 
-#[doc(hidden)]
-pub use schism_core::group::*;
-pub use schism_core::group::{GroupIo, GroupReport};
+pub use schism_core::group::GroupIo;

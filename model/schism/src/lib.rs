@@ -68,9 +68,9 @@
 //! | check a consensus library against the reference model | [`durable_log`] |
 //! | add properties and change settings | [`check::Check`], [`judge`] |
 //! | require progress while faults last | [`availability`] |
-//! | report what happens inside a node | [`Role`], [`fact`], [`gauge`] |
+//! | report what happens inside a node | [`Role`], [`fact`], [`Io::gauge`] |
 //! | choose faults, also of other services | [`fault`], [`dependency()`] |
-//! | write the steps yourself | [`scenario`], [`expectation`], [`schedule`], [`check::Cluster`] |
+//! | write the steps yourself | [`scenario`], [`schedule`], [`check::Cluster`] |
 //! | allow or deny leaks, busy loops and other suspicious behaviour | [`warning`] |
 //! | measure latency and recovery | [`metric`] |
 //! | notice regression files that no test replays | [`Regressions`] |
@@ -81,13 +81,11 @@ pub mod durable_log;
 mod engine;
 pub mod values;
 
-// Each of these lists the released items of a module of an internal crate, and hides its other items.
+// Each of these has the items of an internal module that the manual shows.
 pub mod availability;
 pub mod dependency;
-pub mod expectation;
 pub mod fact;
 pub mod fault;
-pub mod gauge;
 pub mod group;
 pub mod judge;
 pub mod metric;
@@ -110,7 +108,6 @@ pub use schism_history::{error, evidence, history, id, seed, spec, time, verdict
 
 #[doc(inline)]
 pub use check::{Check, check};
-pub use expectation::ClusterView;
 pub use fact::Fact;
 #[doc(inline)]
 pub use fault::Nemesis;
@@ -123,6 +120,7 @@ pub use node::{Event, Io, Node, Role};
 pub use schedule::Schedule;
 pub use schism_core::dependency::dependency;
 pub use schism_core::disk::{Disk, DiskError};
+pub use schism_core::expectation::ClusterView;
 #[doc(no_inline)]
 pub use schism_history::{
     ClientId, Error, NodeId, RequestId, Seed, Spec, SyncToken, Time, TimerId, Verdict,

@@ -4,6 +4,4 @@
 //! clock, file or random number generator of its own. So the same code runs in the simulator and on
 //! real sockets, and the simulator can crash a node between any two of its effects.
 
-#[doc(hidden)]
-pub use schism_core::node::*;
-pub use schism_core::node::{ComponentAnswer, Event, Io, Node, Op, Ret, Role, Runaway, Wire};
+pub use schism_core::node::{ComponentAnswer, Event, Io, Node, Op, Ret, Role, Wire};

@@ -10,9 +10,4 @@
 //! The text form is documented in `docs/reference/schedule-format.md`. Parsing and writing are
 //! exact inverses, so a saved file, a report and an environment variable all hold the same value.
 
-#[doc(hidden)]
-pub use schism_core::schedule::*;
-pub use schism_core::schedule::{
-    Action, Anchor, Noise, Schedule, Step, Timing, When, nearest_word, parse_duration,
-    parse_micros, parse_seed,
-};
+pub use schism_core::schedule::{Schedule, Timing};

@@ -5,10 +5,4 @@
 //! of each step. When a schedule fails, it is run again and fully recorded, with every event and
 //! its cause. Both runs have the same digest.
 
-#[doc(hidden)]
-pub use schism_recording::trace::*;
-pub use schism_recording::trace::{
-    BackupRecord, Counts, DataDigest, Digest, End, EventKind, EventRecord, GroupRecord, LifeChange,
-    LinkCount, LossCause, MessageFault, NoiseFault, Panic, Recording, Remarks,
-    StableLeaderInterval, Stalls, StepRecord, Trace, ViewRecord,
-};
+pub use schism_recording::trace::{End, EventKind, Recording, Trace};

@@ -3,6 +3,4 @@
 //! A warning that shows a bug is a failure. A pass lists those that a correct system can have too. Like a lint, each
 //! kind can get another level with [`Check::warning`](crate::check::Check::warning).
 
-#[doc(hidden)]
-pub use schism_core::warning::*;
-pub use schism_core::warning::{Warning, WarningKind, WarningLevel};
+pub use schism_core::warning::{WarningKind, WarningLevel};

@@ -78,8 +78,10 @@ impl Adversity {
             Adversity::Returns => "returns",
         }
     }
+}
 
-    #[doc(hidden)]
+#[doc(hidden)]
+impl Adversity {
     pub fn check(self) -> String {
         format!("despite {}", self.word())
     }
@@ -113,8 +115,10 @@ impl Guarantee {
             Guarantee::LiveMembers => "live-members",
         }
     }
+}
 
-    #[doc(hidden)]
+#[doc(hidden)]
+impl Guarantee {
     pub fn check(self) -> String {
         format!("with {}", self.word())
     }
@@ -156,28 +160,26 @@ impl Availability {
         }
         self
     }
+}
 
-    #[doc(hidden)]
+#[doc(hidden)]
+impl Availability {
     pub fn roles(&self) -> impl Iterator<Item = &str> {
         self.away.iter().filter_map(|(_, role)| role.as_deref())
     }
 
     /// Whether the claim lets all nodes of a cluster without roles be away.
-    #[doc(hidden)]
     pub fn leaves_none_of(&self, nodes: u32) -> bool {
         matches!(self.away[..], [(Amount::Count(count), None)] if count >= nodes as usize)
     }
 
-    #[doc(hidden)]
     pub fn bears(&self, adversity: Adversity) -> bool {
         self.adversities.contains(&adversity)
     }
 
-    #[doc(hidden)]
     pub const WITH_A_NODE_AWAY: &str = "with a node away";
 
     /// The parts of the claim that a search should put to the test, in words that follow `available`.
-    #[doc(hidden)]
     pub fn checks(&self) -> impl Iterator<Item = String> {
         let named = self
             .adversities

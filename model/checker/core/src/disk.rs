@@ -133,192 +133,6 @@ impl<'a, N: Node> Disk<'a, N> {
         }
     }
 
-    /// The injected faults that the next calls will meet. An adapter needs them if its node writes
-    /// to real files, where it injects the faults itself.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn call_faults(self) -> CallFaults {
-        let percent = |fault: Option<(usize, u8)>| fault.map(|(_, percent)| percent);
-        // Only a simulated kernel counts the calls before a fault.
-        let counts_calls = self.io.host.is_simulated;
-        self.io.stored_files.faults.as_ref().map_or(CallFaults::default(), |faults| CallFaults {
-            write: percent(faults.next_write).filter(|_| counts_calls || faults.spared_writes == 0),
-            sync: percent(faults.next_sync).filter(|_| counts_calls || faults.spared_syncs == 0),
-            full: percent(faults.full),
-        })
-    }
-
-    /// For the failing write and the failing sync, its step and the number of calls that succeed before it. It is `None`
-    /// if the next call fails.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn spared_calls(self) -> [Option<(usize, u32)>; 2] {
-        let Some(faults) = &self.io.stored_files.faults else { return [None; 2] };
-        [(faults.next_write, faults.spared_writes), (faults.next_sync, faults.spared_syncs)]
-            .map(|(fault, spared)| fault.filter(|_| spared > 0).map(|(step, _)| (step, spared)))
-    }
-
-    /// The time by which a simulated kernel is to delay each sync, with the step that asks for it.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn sync_delay(self) -> Option<(usize, std::time::Duration)> {
-        self.io.stored_files.faults.as_ref()?.slow
-    }
-
-    /// Reports that a sync of a real file waits for the [delay](Disk::sync_delay).
-    #[doc(hidden)]
-    pub fn report_slow_sync(self) {
-        if let Some((step, _)) = self.io.disk().sync_delay() {
-            self.io.push(Effect::DiskFault { step, stops: false });
-        }
-    }
-
-    /// Like [`Disk::append`], for bytes that a real file has accepted. Injects no faults.
-    #[doc(hidden)]
-    pub fn append_accepted(self, log: &str, bytes: &[u8]) {
-        let file = self.io.stored_files.file(log, || Content::Log(Vec::new()));
-        if let Content::Log(content) = &mut self.io.stored_files.files[file].content {
-            content.extend_from_slice(bytes);
-        }
-        let upto = self.io.stored_files.files[file].len();
-        self.io.push(Effect::Write { file, upto });
-    }
-
-    /// Reports that a write to a real file met the injected fault. If `stops` is set, the node goes
-    /// down here.
-    #[doc(hidden)]
-    pub fn report_failed_write(self, stops: bool) {
-        let Some(faults) = &mut self.io.stored_files.faults else { return };
-        if let Some((step, _)) = faults.next_write.take().or(faults.full) {
-            self.io.push(Effect::DiskFault { step, stops });
-        }
-    }
-
-    /// Reports that the injected fault has shortened a write to a real file. It stays for the next write.
-    #[doc(hidden)]
-    pub fn report_short_write(self) {
-        let Some(faults) = &self.io.stored_files.faults else { return };
-        if let Some((step, _)) = faults.next_write.or(faults.full) {
-            self.io.push(Effect::DiskFault { step, stops: false });
-        }
-    }
-
-    /// Lets crash points and the search see the operations on the real files whose changes the logs record.
-    #[doc(hidden)]
-    pub fn decode_operations_with(self, decode: OperationDecoder) {
-        self.io.stored_files.operation_decoder = Some(decode);
-    }
-
-    /// Lets reports show those operations. Nothing else depends on the text.
-    #[doc(hidden)]
-    pub fn describe_operations_with(self, describe: OperationDescriber) {
-        self.io.stored_files.operation_describer = Some(describe);
-    }
-
-    /// Lets a power loss act on the real files whose changes the logs record, and not on the records.
-    #[doc(hidden)]
-    pub fn lose_power_with(self, lose: PowerLoser) {
-        self.io.stored_files.power_loser = Some(lose);
-    }
-
-    /// Lets flips and losses hit the real files whose changes the logs record, and not the records.
-    #[doc(hidden)]
-    pub fn locate_damage_with(self, locate: DamageLocator) {
-        self.io.stored_files.damage_locator = Some(locate);
-    }
-
-    /// The number of a log's bytes that are durable.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn synced_length(self, log: &str) -> usize {
-        self.io.stored_files.find(log).map_or(0, |file| self.io.stored_files.files[file].synced)
-    }
-
-    /// Syncs only the first bytes of a log. Injects no faults.
-    #[doc(hidden)]
-    pub fn sync_up_to(self, log: &str, upto: usize) {
-        let file = self.io.stored_files.find(log).unwrap_or(NO_FILE);
-        self.io.push(Effect::Sync {
-            file,
-            upto,
-            token: None,
-            is_directory: false,
-            later_effects: 0,
-        });
-    }
-
-    /// Marks the effects that `sync` queues as one sync of a real file, so that a fault after it follows all of them.
-    #[doc(hidden)]
-    pub fn sync_real_file(self, sync: impl FnOnce(&mut Io<N>)) {
-        let earlier = self.io.effects.len();
-        sync(self.io);
-        for (count, effect) in (0..).zip(self.io.effects[earlier..].iter_mut().rev()) {
-            if let Effect::Sync { later_effects, .. } = effect {
-                *later_effects = count;
-            }
-        }
-    }
-
-    /// Marks the last effect that `sync` queues as the sync of a real directory. If that is no sync, because the
-    /// directory had nothing to save, a sync of no file follows, so that a fault can still be aimed at it.
-    #[doc(hidden)]
-    pub fn sync_real_directory(self, sync: impl FnOnce(&mut Io<N>)) {
-        let earlier = self.io.effects.len();
-        sync(self.io);
-        match &mut self.io.effects[earlier..] {
-            [.., Effect::Sync { is_directory, .. }] => *is_directory = true,
-            _ => self.io.push(Effect::Sync {
-                file: NO_FILE,
-                upto: 0,
-                token: None,
-                is_directory: true,
-                later_effects: 0,
-            }),
-        }
-    }
-
-    /// Appends data that the node has always had, such as a file of its image. No fault keeps the log from being
-    /// durable.
-    #[doc(hidden)]
-    pub fn append_durable(self, log: &str, bytes: &[u8]) {
-        self.io.disk().append_accepted(log, bytes);
-        let file = self.io.stored_files.find(log).unwrap_or(NO_FILE);
-        let upto = self.io.stored_files.files[file].len();
-        self.io.push(Effect::PartialSync { file, upto, kept_percent: 100 });
-    }
-
-    /// The step whose fault makes the next sync fail, or the next write.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn error_step(self, of_sync: bool) -> Option<usize> {
-        let faults = self.io.stored_files.faults.as_ref()?;
-        let fault = if of_sync { faults.next_sync } else { faults.next_write.or(faults.full) };
-        fault.map(|(step, _)| step)
-    }
-
-    /// Takes the node down, because it has ended after the disk error of this step.
-    #[doc(hidden)]
-    pub fn stop_after_error(self, step: usize) {
-        self.io.push(Effect::DiskFault { step, stops: true });
-    }
-
-    /// Whether the next write is torn (`true`) or misdirected (`false`), if it is corrupted at all.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn pending_corruption(self) -> Option<bool> {
-        let (_, corruption, _) = self.io.stored_files.faults.as_ref()?.corruption?;
-        Some(corruption == SilentCorruption::Torn)
-    }
-
-    /// Reports that a write to a real file was corrupted.
-    #[doc(hidden)]
-    pub fn report_corrupted_write(self) {
-        let faults = self.io.stored_files.faults.as_mut();
-        if let Some((step, ..)) = faults.and_then(|faults| faults.corruption.take()) {
-            self.io.push(Effect::DiskFault { step, stops: false });
-        }
-    }
-
     fn append_bytes(self, log: &str, bytes: &[u8], stops: bool) -> Result<(), DiskError> {
         if bytes.is_empty() {
             self.io.stored_files.create(log);
@@ -395,5 +209,174 @@ impl<'a, N: Node> Disk<'a, N> {
         self.io.stored_files.note_sync(name);
         self.io.push(Effect::Sync { file, upto, token, is_directory: false, later_effects: 0 });
         Ok(())
+    }
+}
+
+#[doc(hidden)]
+impl<'a, N: Node> Disk<'a, N> {
+    /// The injected faults that the next calls will meet. An adapter needs them if its node writes
+    /// to real files, where it injects the faults itself.
+    #[must_use]
+    pub fn call_faults(self) -> CallFaults {
+        let percent = |fault: Option<(usize, u8)>| fault.map(|(_, percent)| percent);
+        // Only a simulated kernel counts the calls before a fault.
+        let counts_calls = self.io.host.is_simulated;
+        self.io.stored_files.faults.as_ref().map_or(CallFaults::default(), |faults| CallFaults {
+            write: percent(faults.next_write).filter(|_| counts_calls || faults.spared_writes == 0),
+            sync: percent(faults.next_sync).filter(|_| counts_calls || faults.spared_syncs == 0),
+            full: percent(faults.full),
+        })
+    }
+
+    /// For the failing write and the failing sync, its step and the number of calls that succeed before it. It is `None`
+    /// if the next call fails.
+    #[must_use]
+    pub fn spared_calls(self) -> [Option<(usize, u32)>; 2] {
+        let Some(faults) = &self.io.stored_files.faults else { return [None; 2] };
+        [(faults.next_write, faults.spared_writes), (faults.next_sync, faults.spared_syncs)]
+            .map(|(fault, spared)| fault.filter(|_| spared > 0).map(|(step, _)| (step, spared)))
+    }
+
+    /// The time by which a simulated kernel is to delay each sync, with the step that asks for it.
+    #[must_use]
+    pub fn sync_delay(self) -> Option<(usize, std::time::Duration)> {
+        self.io.stored_files.faults.as_ref()?.slow
+    }
+
+    /// Reports that a sync of a real file waits for the [delay](Disk::sync_delay).
+    pub fn report_slow_sync(self) {
+        if let Some((step, _)) = self.io.disk().sync_delay() {
+            self.io.push(Effect::DiskFault { step, stops: false });
+        }
+    }
+
+    /// Like [`Disk::append`], for bytes that a real file has accepted. Injects no faults.
+    pub fn append_accepted(self, log: &str, bytes: &[u8]) {
+        let file = self.io.stored_files.file(log, || Content::Log(Vec::new()));
+        if let Content::Log(content) = &mut self.io.stored_files.files[file].content {
+            content.extend_from_slice(bytes);
+        }
+        let upto = self.io.stored_files.files[file].len();
+        self.io.push(Effect::Write { file, upto });
+    }
+
+    /// Reports that a write to a real file met the injected fault. If `stops` is set, the node goes
+    /// down here.
+    pub fn report_failed_write(self, stops: bool) {
+        let Some(faults) = &mut self.io.stored_files.faults else { return };
+        if let Some((step, _)) = faults.next_write.take().or(faults.full) {
+            self.io.push(Effect::DiskFault { step, stops });
+        }
+    }
+
+    /// Reports that the injected fault has shortened a write to a real file. It stays for the next write.
+    pub fn report_short_write(self) {
+        let Some(faults) = &self.io.stored_files.faults else { return };
+        if let Some((step, _)) = faults.next_write.or(faults.full) {
+            self.io.push(Effect::DiskFault { step, stops: false });
+        }
+    }
+
+    /// Lets crash points and the search see the operations on the real files whose changes the logs record.
+    pub fn decode_operations_with(self, decode: OperationDecoder) {
+        self.io.stored_files.operation_decoder = Some(decode);
+    }
+
+    /// Lets reports show those operations. Nothing else depends on the text.
+    pub fn describe_operations_with(self, describe: OperationDescriber) {
+        self.io.stored_files.operation_describer = Some(describe);
+    }
+
+    /// Lets a power loss act on the real files whose changes the logs record, and not on the records.
+    pub fn lose_power_with(self, lose: PowerLoser) {
+        self.io.stored_files.power_loser = Some(lose);
+    }
+
+    /// Lets flips and losses hit the real files whose changes the logs record, and not the records.
+    pub fn locate_damage_with(self, locate: DamageLocator) {
+        self.io.stored_files.damage_locator = Some(locate);
+    }
+
+    /// The number of a log's bytes that are durable.
+    #[must_use]
+    pub fn synced_length(self, log: &str) -> usize {
+        self.io.stored_files.find(log).map_or(0, |file| self.io.stored_files.files[file].synced)
+    }
+
+    /// Syncs only the first bytes of a log. Injects no faults.
+    pub fn sync_up_to(self, log: &str, upto: usize) {
+        let file = self.io.stored_files.find(log).unwrap_or(NO_FILE);
+        self.io.push(Effect::Sync {
+            file,
+            upto,
+            token: None,
+            is_directory: false,
+            later_effects: 0,
+        });
+    }
+
+    /// Marks the effects that `sync` queues as one sync of a real file, so that a fault after it follows all of them.
+    pub fn sync_real_file(self, sync: impl FnOnce(&mut Io<N>)) {
+        let earlier = self.io.effects.len();
+        sync(self.io);
+        for (count, effect) in (0..).zip(self.io.effects[earlier..].iter_mut().rev()) {
+            if let Effect::Sync { later_effects, .. } = effect {
+                *later_effects = count;
+            }
+        }
+    }
+
+    /// Marks the last effect that `sync` queues as the sync of a real directory. If that is no sync, because the
+    /// directory had nothing to save, a sync of no file follows, so that a fault can still be aimed at it.
+    pub fn sync_real_directory(self, sync: impl FnOnce(&mut Io<N>)) {
+        let earlier = self.io.effects.len();
+        sync(self.io);
+        match &mut self.io.effects[earlier..] {
+            [.., Effect::Sync { is_directory, .. }] => *is_directory = true,
+            _ => self.io.push(Effect::Sync {
+                file: NO_FILE,
+                upto: 0,
+                token: None,
+                is_directory: true,
+                later_effects: 0,
+            }),
+        }
+    }
+
+    /// Appends data that the node has always had, such as a file of its image. No fault keeps the log from being
+    /// durable.
+    pub fn append_durable(self, log: &str, bytes: &[u8]) {
+        self.io.disk().append_accepted(log, bytes);
+        let file = self.io.stored_files.find(log).unwrap_or(NO_FILE);
+        let upto = self.io.stored_files.files[file].len();
+        self.io.push(Effect::PartialSync { file, upto, kept_percent: 100 });
+    }
+
+    /// The step whose fault makes the next sync fail, or the next write.
+    #[must_use]
+    pub fn error_step(self, of_sync: bool) -> Option<usize> {
+        let faults = self.io.stored_files.faults.as_ref()?;
+        let fault = if of_sync { faults.next_sync } else { faults.next_write.or(faults.full) };
+        fault.map(|(step, _)| step)
+    }
+
+    /// Takes the node down, because it has ended after the disk error of this step.
+    pub fn stop_after_error(self, step: usize) {
+        self.io.push(Effect::DiskFault { step, stops: true });
+    }
+
+    /// Whether the next write is torn (`true`) or misdirected (`false`), if it is corrupted at all.
+    #[must_use]
+    pub fn pending_corruption(self) -> Option<bool> {
+        let (_, corruption, _) = self.io.stored_files.faults.as_ref()?.corruption?;
+        Some(corruption == SilentCorruption::Torn)
+    }
+
+    /// Reports that a write to a real file was corrupted.
+    pub fn report_corrupted_write(self) {
+        let faults = self.io.stored_files.faults.as_mut();
+        if let Some((step, ..)) = faults.and_then(|faults| faults.corruption.take()) {
+            self.io.push(Effect::DiskFault { step, stops: false });
+        }
     }
 }

@@ -445,7 +445,6 @@ pub enum Fault {
         /// The node whose threads are preempted.
         node: Target,
         /// Where that happens.
-        #[doc(hidden)]
         plan: Preemption,
         /// Duration of each preemption.
         by: Duration,
@@ -456,7 +455,6 @@ pub enum Fault {
 
 impl Fault {
     /// Other crates cannot construct [`Fault::Preempt`] themselves.
-    #[doc(hidden)]
     #[must_use]
     pub const fn preempt(node: Target, plan: Preemption, by: Duration, lasts: Duration) -> Fault {
         Fault::Preempt { node, plan, by, lasts }
@@ -628,7 +626,6 @@ impl Fault {
 
     /// The targets that decide whether a fault model with roles allows the fault. A crash or a pause at a reply hits
     /// only the server.
-    #[doc(hidden)]
     #[must_use]
     pub fn affected_targets(&self) -> Vec<&Target> {
         match self {
@@ -772,7 +769,6 @@ pub enum DiskFault {
 
 impl DiskFault {
     /// The failure of the call with this number, from 1.
-    #[doc(hidden)]
     #[must_use]
     pub const fn failure(nth: u32, call: DiskCall, kept_percent: u8) -> DiskFault {
         match nth {

@@ -127,10 +127,10 @@ pub fn was_reported(word: &str, roles: &[&str]) -> bool {
     reported.any(|other| other.0 == role && (other.1 == group || is_numbered && other.1.is_some()))
 }
 
+#[doc(hidden)]
 impl<Op> Schedule<Op> {
     /// The group whose election `@elected` waits for in this step: that of the first role in the step, or else in the
     /// nearest step above it that has a role.
-    #[doc(hidden)]
     #[must_use]
     pub fn awaited_group(&self, step: usize) -> Option<&str> {
         let mut targets = self.steps[..=step].iter().rev().flat_map(|step| step.action.targets());
@@ -141,7 +141,6 @@ impl<Op> Schedule<Op> {
     }
 
     /// The group of each role in the steps that has one.
-    #[doc(hidden)]
     pub fn named_groups(&self) -> impl Iterator<Item = &str> {
         let targets = self.steps.iter().flat_map(|step| step.action.targets());
         targets.filter_map(|target| match target {

@@ -509,26 +509,6 @@ impl<C: Node> Effect<C> {
 }
 
 impl<N: Node> Io<N> {
-    #[doc(hidden)]
-    pub fn new(id: NodeId, nodes: Rc<[NodeId]>, seed: Seed) -> Io<N> {
-        Io {
-            id,
-            nodes,
-            incarnation: 0,
-            now: Time::ZERO,
-            jumped: 0,
-            seed: seed.fork_by_hash((id.0, 0_u32)),
-            stored_files: StoredFiles::default(),
-            effects: Vec::new(),
-            next_timer: 0,
-            notes: Vec::new(),
-            read_clock: Cell::new(false),
-            detailed_facts: false,
-            records_gauges: false,
-            host: HostState::default(),
-        }
-    }
-
     /// The id of this node.
     #[must_use]
     pub const fn id(&self) -> NodeId {
@@ -665,12 +645,6 @@ impl<N: Node> Io<N> {
         self.push(Effect::RecordFact(fact));
     }
 
-    /// Records a fact of the node's program, or why a line of it cannot be read.
-    #[doc(hidden)]
-    pub fn report_fact(&mut self, fact: Result<ReportedFact, String>) {
-        self.push(Effect::ReportFact(Box::new(fact)));
-    }
-
     /// Reports a number about this node: `io.gauge("queue", 17)`. The name is one word. The value
     /// holds until the next report, or until the node goes down.
     ///
@@ -682,16 +656,6 @@ impl<N: Node> Io<N> {
         if self.records_gauges {
             self.push(Effect::Gauge { name, value });
         }
-    }
-
-    /// Data that an adapter keeps beside the node's disk, over restarts: one value of each type. The
-    /// application must not depend on it.
-    #[doc(hidden)]
-    pub fn notes<T: Default + 'static>(&mut self) -> &mut T {
-        if !self.notes.iter().any(|notes| notes.is::<T>()) {
-            self.notes.push(Box::new(T::default()));
-        }
-        self.notes.iter_mut().find_map(|notes| notes.downcast_mut()).expect("it was just added")
     }
 
     /// Whether to record the detailed facts: each message sent or handled, and internal state.
@@ -771,5 +735,41 @@ impl<N: Node> Io<N> {
             std::panic::panic_any(Runaway);
         }
         self.effects.push(effect);
+    }
+}
+
+#[doc(hidden)]
+impl<N: Node> Io<N> {
+    pub fn new(id: NodeId, nodes: Rc<[NodeId]>, seed: Seed) -> Io<N> {
+        Io {
+            id,
+            nodes,
+            incarnation: 0,
+            now: Time::ZERO,
+            jumped: 0,
+            seed: seed.fork_by_hash((id.0, 0_u32)),
+            stored_files: StoredFiles::default(),
+            effects: Vec::new(),
+            next_timer: 0,
+            notes: Vec::new(),
+            read_clock: Cell::new(false),
+            detailed_facts: false,
+            records_gauges: false,
+            host: HostState::default(),
+        }
+    }
+
+    /// Records a fact of the node's program, or why a line of it cannot be read.
+    pub fn report_fact(&mut self, fact: Result<ReportedFact, String>) {
+        self.push(Effect::ReportFact(Box::new(fact)));
+    }
+
+    /// Data that an adapter keeps beside the node's disk, over restarts: one value of each type. The
+    /// application must not depend on it.
+    pub fn notes<T: Default + 'static>(&mut self) -> &mut T {
+        if !self.notes.iter().any(|notes| notes.is::<T>()) {
+            self.notes.push(Box::new(T::default()));
+        }
+        self.notes.iter_mut().find_map(|notes| notes.downcast_mut()).expect("it was just added")
     }
 }

@@ -18,7 +18,6 @@ pub fn shell_words(words: &[String]) -> String {
 }
 
 /// The first `length` characters of a text, and an ellipsis if it has more.
-#[doc(hidden)]
 pub fn shorten(text: &str, length: usize) -> String {
     match text.char_indices().nth(length) {
         Some((end, _)) => format!("{}…", &text[..end]),

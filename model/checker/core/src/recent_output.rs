@@ -13,8 +13,14 @@ pub const OUTPUT_LINES_MAX: usize = 4_000;
 const LINE_MAX: usize = 1_000;
 
 impl<N: Node> Io<N> {
+    const fn without_jumps(&self, reading: Time) -> Time {
+        Time(reading.0.wrapping_sub(self.jumped))
+    }
+}
+
+#[doc(hidden)]
+impl<N: Node> Io<N> {
     /// Records a line that the program of this node has printed.
-    #[doc(hidden)]
     pub fn record_output(&mut self, line: &str) {
         let now = self.without_jumps(self.now);
         let lines = &mut self.host.recent_output;
@@ -27,13 +33,8 @@ impl<N: Node> Io<N> {
     }
 
     /// Takes the lines, each with its age when the node's clock shows `reading`.
-    #[doc(hidden)]
     pub fn take_output(&mut self, reading: Time) -> impl Iterator<Item = (Duration, String)> {
         let now = self.without_jumps(reading);
         self.host.recent_output.drain(..).map(move |(at, line)| (now.since(at), line))
-    }
-
-    const fn without_jumps(&self, reading: Time) -> Time {
-        Time(reading.0.wrapping_sub(self.jumped))
     }
 }

@@ -28,7 +28,6 @@ mod random_tests;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
 pub use lexer::ACTIONS as STEP_WORDS;
 pub use lexer::{excerpt, size_text, unknown_word};
 pub use lexer::{is_role, is_setting_value, parse_size};
@@ -214,19 +213,6 @@ impl<Op> Action<Op> {
 }
 
 impl<Op> Schedule<Op> {
-    /// Moves all steps to a later time.
-    #[doc(hidden)]
-    pub fn delayed(mut self, by: Duration) -> Schedule<Op> {
-        for (index, step) in self.steps.iter_mut().enumerate() {
-            match &mut step.when {
-                When::At(time) => *time = *time + by,
-                When::After(delay) | When::On(_, delay) if index == 0 => *delay += by,
-                When::After(_) | When::On(..) => {}
-            }
-        }
-        self
-    }
-
     /// Creates a schedule without steps, noise or claimed faults.
     #[must_use]
     pub fn new(nodes: u32) -> Schedule<Op> {
@@ -241,37 +227,6 @@ impl<Op> Schedule<Op> {
         }
     }
 
-    /// The version of the simulated kernel on which programs run.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn kernel(&self) -> KernelVersion {
-        self.header.version.unwrap_or_default()
-    }
-
-    /// See [`Schedule::kernel`]. The header then names the version, unless it is the latest.
-    #[doc(hidden)]
-    pub fn set_kernel(&mut self, version: KernelVersion) {
-        self.header.version = Some(version).filter(|version| *version != KernelVersion::LATEST);
-    }
-
-    /// Gives the nodes the names of a target file. A step that has such a name then has the number of its node, and
-    /// one that names a role has that of its first node.
-    #[doc(hidden)]
-    pub fn name_nodes(&mut self, nodes: Vec<NamedNode>) {
-        if !nodes.is_empty() && !self.has_node_numbers() {
-            // The steps mean the same after the target file has gained or lost other services.
-            self.nodes = nodes.len() as u32;
-        }
-        self.claim.named_nodes = nodes;
-        for target in self.steps.iter_mut().flat_map(|step| step.action.targets_mut()) {
-            if let Target::Role(name) = target
-                && let Some(node) = self.claim.nodes_called(name).first()
-            {
-                *target = Target::Node(*node);
-            }
-        }
-    }
-
     /// Whether a step or a region refers to a node by its number.
     fn has_node_numbers(&self) -> bool {
         let has_number = |Step { when, action }: &Step<Op>| {
@@ -279,33 +234,6 @@ impl<Op> Schedule<Op> {
                 || action.targets().iter().any(|target| matches!(target, Target::Node(_)))
         };
         self.claim.regions.nodes() > 0 || self.steps.iter().any(has_number)
-    }
-
-    /// A copy in which `convert` has replaced each operation.
-    #[doc(hidden)]
-    pub fn map_operations<Other>(&self, convert: fn(&Op) -> Other) -> Schedule<Other> {
-        let mut steps = Vec::with_capacity(self.steps.len());
-        for Step { when, action } in &self.steps {
-            let action = match action {
-                Action::Request { client, to, op } => {
-                    Action::Request { client: *client, to: to.clone(), op: convert(op) }
-                }
-                Action::Fault(fault) => Action::Fault(fault.clone()),
-                Action::Expect(expectation) => Action::Expect(expectation.clone()),
-                Action::Load(load) => Action::Load(load.clone()),
-            };
-            steps.push(Step { when: *when, action });
-        }
-        let Schedule { nodes, seed, noise, timing, .. } = *self;
-        Schedule {
-            nodes,
-            seed,
-            noise,
-            claim: self.claim.clone(),
-            timing,
-            header: self.header.clone(),
-            steps,
-        }
     }
 
     /// Whether any step is an expectation.
@@ -332,6 +260,75 @@ impl<Op> Schedule<Op> {
             .iter()
             .filter(|step| matches!(&step.action, Action::Fault(fault) if fault.kind().is_some()))
             .count()
+    }
+}
+
+#[doc(hidden)]
+impl<Op> Schedule<Op> {
+    /// Moves all steps to a later time.
+    pub fn delayed(mut self, by: Duration) -> Schedule<Op> {
+        for (index, step) in self.steps.iter_mut().enumerate() {
+            match &mut step.when {
+                When::At(time) => *time = *time + by,
+                When::After(delay) | When::On(_, delay) if index == 0 => *delay += by,
+                When::After(_) | When::On(..) => {}
+            }
+        }
+        self
+    }
+
+    /// The version of the simulated kernel on which programs run.
+    #[must_use]
+    pub fn kernel(&self) -> KernelVersion {
+        self.header.version.unwrap_or_default()
+    }
+
+    /// See [`Schedule::kernel`]. The header then names the version, unless it is the latest.
+    pub fn set_kernel(&mut self, version: KernelVersion) {
+        self.header.version = Some(version).filter(|version| *version != KernelVersion::LATEST);
+    }
+
+    /// Gives the nodes the names of a target file. A step that has such a name then has the number of its node, and
+    /// one that names a role has that of its first node.
+    pub fn name_nodes(&mut self, nodes: Vec<NamedNode>) {
+        if !nodes.is_empty() && !self.has_node_numbers() {
+            // The steps mean the same after the target file has gained or lost other services.
+            self.nodes = nodes.len() as u32;
+        }
+        self.claim.named_nodes = nodes;
+        for target in self.steps.iter_mut().flat_map(|step| step.action.targets_mut()) {
+            if let Target::Role(name) = target
+                && let Some(node) = self.claim.nodes_called(name).first()
+            {
+                *target = Target::Node(*node);
+            }
+        }
+    }
+
+    /// A copy in which `convert` has replaced each operation.
+    pub fn map_operations<Other>(&self, convert: fn(&Op) -> Other) -> Schedule<Other> {
+        let mut steps = Vec::with_capacity(self.steps.len());
+        for Step { when, action } in &self.steps {
+            let action = match action {
+                Action::Request { client, to, op } => {
+                    Action::Request { client: *client, to: to.clone(), op: convert(op) }
+                }
+                Action::Fault(fault) => Action::Fault(fault.clone()),
+                Action::Expect(expectation) => Action::Expect(expectation.clone()),
+                Action::Load(load) => Action::Load(load.clone()),
+            };
+            steps.push(Step { when: *when, action });
+        }
+        let Schedule { nodes, seed, noise, timing, .. } = *self;
+        Schedule {
+            nodes,
+            seed,
+            noise,
+            claim: self.claim.clone(),
+            timing,
+            header: self.header.clone(),
+            steps,
+        }
     }
 }
 

@@ -91,15 +91,16 @@ impl WarningKind {
             WarningKind::WeakChecks => "weak-checks",
         }
     }
+}
 
+#[doc(hidden)]
+impl WarningKind {
     /// The name of the property that denies it.
-    #[doc(hidden)]
     pub fn property(self) -> String {
         format!("no {self}")
     }
 
     /// Whether it is about a rule of Raft that other correct protocols may break.
-    #[doc(hidden)]
     pub const fn is_about_protocol(self) -> bool {
         use WarningKind::{
             OldTermCommit, OverlappingChange, StaleVote, StuckFollower, UnstableLeader,
@@ -110,7 +111,6 @@ impl WarningKind {
         )
     }
 
-    #[doc(hidden)]
     pub const fn is_leak(self) -> bool {
         use WarningKind::{DescriptorLeak, FileLeak, MemoryLeak, ThreadLeak};
         matches!(self, DescriptorLeak | ThreadLeak | MemoryLeak | FileLeak)
@@ -211,10 +211,8 @@ pub struct Warning {
     pub at: Option<Time>,
     /// The name of the node in reports: that of its service, or else one such as `n3`.
     pub node_name: String,
-    #[doc(hidden)]
     pub weight: Weight,
     /// Whether it is about the end of a child process.
-    #[doc(hidden)]
     pub is_of_child: bool,
 }
 
@@ -246,21 +244,18 @@ impl Warning {
         Warning { details, ..self }
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn with_weight(self, weight: Weight) -> Warning {
         Warning { weight, ..self }
     }
 
     /// Whether both have the same kind and cause.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_like(&self, other: &Warning) -> bool {
         self.kind == other.kind && self.cause == other.cause
     }
 
     /// Adds it to a list, which keeps the first of the heaviest for each kind and cause.
-    #[doc(hidden)]
     pub fn add_to(self, known: &mut Vec<Warning>) {
         match known.iter_mut().find(|it| it.is_like(&self)) {
             Some(earlier) if earlier.weight < self.weight => *earlier = self,

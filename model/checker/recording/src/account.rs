@@ -184,7 +184,6 @@ impl Entry {
     }
 
     /// Says that the command with this name was killed.
-    #[doc(hidden)]
     pub fn describe_kills(&self, name: &str) -> String {
         let text = match self.completed {
             0 => format!("the test {name} never ended"),

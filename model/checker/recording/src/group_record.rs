@@ -34,14 +34,12 @@ pub struct GroupRecord {
 
 impl GroupRecord {
     /// The current voters, if they are known.
-    #[doc(hidden)]
     pub fn config(&self) -> Option<Config> {
         let declared = self.members.map(|voters| Config { voters, ..Config::default() });
         self.configurations.newest().or(declared)
     }
 
     /// The nodes that never were in the group. Empty if its members are unknown.
-    #[doc(hidden)]
     pub fn outsiders(&self) -> NodeSet {
         let reporters: NodeSet = self.facts.iter().map(|record| record.node).collect();
         let mut members = self.members.unwrap_or_default().0;
@@ -162,8 +160,16 @@ impl Groups {
 }
 
 impl<N: Node> Trace<N> {
+    fn record_group_role(&mut self, group: &str, role: Role) {
+        if !role.name.is_empty() {
+            self.record_role(intern(&role_target(role.name, Some(group)).to_string()));
+        }
+    }
+}
+
+#[doc(hidden)]
+impl<N: Node> Trace<N> {
     /// Records a report of a node, and updates its `roles`. Returns whether the node has begun to lead.
-    #[doc(hidden)]
     #[deny(clippy::wildcard_enum_match_arm)]
     pub fn record_in_group(
         &mut self,
@@ -212,14 +218,7 @@ impl<N: Node> Trace<N> {
         is_event && matches!(report, GroupReport::Role(role) if role.leads())
     }
 
-    fn record_group_role(&mut self, group: &str, role: Role) {
-        if !role.name.is_empty() {
-            self.record_role(intern(&role_target(role.name, Some(group)).to_string()));
-        }
-    }
-
     /// Takes over the groups of the setup. Their reports so far get the time 0.
-    #[doc(hidden)]
     pub fn continue_groups(&mut self, mut groups: Groups) {
         for group in &mut groups.all {
             group.facts.iter_mut().for_each(|record| record.time = Time::ZERO);

@@ -100,8 +100,28 @@ impl<'a, N: Node> Observation<'a, N> {
         self.remarks.map_or(&[], |remarks| &remarks.processes.life_changes)
     }
 
+    /// Says why a time limit that was missed at `at` proves nothing, if the run was in real time and its
+    /// host stalled.
+    pub fn stall_before(
+        &self,
+        at: schism_history::time::Time,
+        limit: std::time::Duration,
+    ) -> Option<String> {
+        self.remarks?.stalls.explain_miss(at, limit)
+    }
+
+    fn request(&self, is_recorded: bool, add: impl FnOnce(&mut Recording)) {
+        if !is_recorded {
+            let mut missing = self.missing.get();
+            add(&mut missing);
+            self.missing.set(missing);
+        }
+    }
+}
+
+#[doc(hidden)]
+impl<'a, N: Node> Observation<'a, N> {
     /// Like [`History::superseded_reads`], and also for a node that did not get the repeated read, such as a former leader.
-    #[doc(hidden)]
     pub fn superseded_reads(&self) -> Vec<bool> {
         let mut superseded = self.history.superseded_reads();
         for index in self.remarks.iter().flat_map(|remarks| &remarks.ending.repeated_reads) {
@@ -113,19 +133,8 @@ impl<'a, N: Node> Observation<'a, N> {
         superseded
     }
 
-    /// Says why a time limit that was missed at `at` proves nothing, if the run was in real time and its
-    /// host stalled.
-    pub fn stall_before(
-        &self,
-        at: schism_history::time::Time,
-        limit: std::time::Duration,
-    ) -> Option<String> {
-        self.remarks?.stalls.explain_miss(at, limit)
-    }
-
     /// Calls `read` with the same observation, but with the operations, answers and views of another
     /// type of node. Data that `read` misses counts as missing here, too.
-    #[doc(hidden)]
     pub fn with_values<M: Node>(
         &self,
         history: &History<M::Spec>,
@@ -152,14 +161,6 @@ impl<'a, N: Node> Observation<'a, N> {
         };
         read(&other);
         self.missing.set(other.missing.get());
-    }
-
-    fn request(&self, is_recorded: bool, add: impl FnOnce(&mut Recording)) {
-        if !is_recorded {
-            let mut missing = self.missing.get();
-            add(&mut missing);
-            self.missing.set(missing);
-        }
     }
 }
 

@@ -17,10 +17,10 @@ use schism_history::verdict::{Failure, Violation};
 /// The starts of the errors of clients that Schism words itself.
 const OWN_ERRORS: [&str; 3] = [Account::CLIENT_ENDED, Account::NODE_DOWN, "no answer within"];
 
+#[doc(hidden)]
 impl<N: Node> Trace<N> {
     /// Hides the secrets in all texts that come from programs. The history and the facts stay as they are, because
     /// properties compare them.
-    #[doc(hidden)]
     pub fn hide_secrets(&mut self, secrets: &Secrets) {
         let hide = |text: &mut String| secrets.hide_in_sentence(text);
         hide_in_remarks(&mut self.remarks, secrets);

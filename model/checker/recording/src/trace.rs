@@ -82,7 +82,6 @@ pub struct Trace<N: Node> {
 #[non_exhaustive]
 pub struct Remarks {
     /// Whether the run is unreliable because its programs did not form a cluster.
-    #[doc(hidden)]
     pub has_failed_set_up: bool,
     /// Reasons why the run cannot count as a pass. A failure still counts.
     pub doubts: Vec<String>,
@@ -102,22 +101,16 @@ pub struct Remarks {
     /// The time that a message takes between the most distant nodes without faults; 0 if it is unknown.
     pub link_latency: std::time::Duration,
     /// Set if the nodes are programs, so that reports show their traffic and their output.
-    #[doc(hidden)]
     pub programs: Option<ProgramRemarks>,
     /// The results of the user's assertions and test commands.
-    #[doc(hidden)]
     pub own_checks: OwnChecks,
     /// How often each test command of a target file began and ended.
-    #[doc(hidden)]
     pub account: crate::behaviour::Account,
     /// The facts of programs, as they were reported.
-    #[doc(hidden)]
     pub fact_lines: Vec<schism_reference::fact::FactLine>,
     /// The reports about replication groups.
-    #[doc(hidden)]
     pub groups: Groups,
     /// The earlier version on which the schedule fails, if it names none and passes on the latest.
-    #[doc(hidden)]
     pub failing_version: Option<KernelVersion>,
     pub clients: ClientRemarks,
     pub processes: ProcessRemarks,
@@ -225,7 +218,6 @@ pub struct SearchRemarks {
 
 impl Remarks {
     /// Records the end of a node's life with its cause, or else a start after the first.
-    #[doc(hidden)]
     pub fn record_life(
         &mut self,
         at: Moment,
@@ -239,7 +231,6 @@ impl Remarks {
     }
 
     /// Whether the run could show this kind of warning.
-    #[doc(hidden)]
     pub fn has_checked(&self, kind: WarningKind) -> bool {
         use WarningKind::{Exception, ForcedStop, HiddenCrash};
         self.symptoms.checked_warnings.contains(&kind)
@@ -247,14 +238,12 @@ impl Remarks {
             || (self.programs.is_some() && matches!(kind, Exception | HiddenCrash | ForcedStop))
     }
     /// Whether a step `available` was missed, although the target file withdraws that claim.
-    #[doc(hidden)]
     pub fn misses_withdrawn_claim(&self) -> bool {
         self.ending.missed_claim.is_some()
             && self.programs.as_ref().is_some_and(|programs| programs.withdraws_availability)
     }
 
     /// Whether reports may name the term of a node in this role. A program reports at most that of its leader.
-    #[doc(hidden)]
     #[must_use]
     pub fn knows_term(&self, leads: bool) -> bool {
         self.programs.as_ref().is_none_or(|programs| leads && programs.has_real_terms)
@@ -430,74 +419,6 @@ impl<N: Node> Trace<N> {
         }
     }
 
-    /// The same trace with the operations, answers and views of another type of node.
-    #[doc(hidden)]
-    pub fn with_values<M: Node>(
-        self,
-        history: History<M::Spec>,
-        backups: Vec<BackupRecord<Op<M>, Ret<M>>>,
-        views: Vec<ViewRecord<M::View>>,
-    ) -> Trace<M> {
-        Trace {
-            history,
-            backups,
-            views,
-            digest: self.digest,
-            facts: self.facts,
-            gauges: self.gauges,
-            steps: self.steps,
-            noise_faults: self.noise_faults,
-            stable_leaders: self.stable_leaders,
-            fault_timeline: self.fault_timeline,
-            expectations: self.expectations,
-            recording: self.recording,
-            end: self.end,
-            ended: self.ended,
-            counts: self.counts,
-            behaviours: self.behaviours,
-            links: self.links,
-            roles: self.roles,
-            dependencies: self.dependencies,
-            data_digests: self.data_digests,
-            events: self.events,
-            remarks: self.remarks,
-        }
-    }
-
-    /// Like [`Trace::with_values`], for a copy.
-    #[doc(hidden)]
-    pub fn copy_with_values<M: Node>(
-        &self,
-        history: History<M::Spec>,
-        backups: Vec<BackupRecord<Op<M>, Ret<M>>>,
-        views: Vec<ViewRecord<M::View>>,
-    ) -> Trace<M> {
-        Trace {
-            digest: self.digest,
-            history,
-            facts: self.facts.clone(),
-            gauges: self.gauges.clone(),
-            views,
-            steps: self.steps.clone(),
-            noise_faults: self.noise_faults.clone(),
-            stable_leaders: self.stable_leaders.clone(),
-            fault_timeline: self.fault_timeline.clone(),
-            expectations: self.expectations.clone(),
-            recording: self.recording,
-            end: self.end.clone(),
-            ended: self.ended,
-            counts: self.counts,
-            behaviours: self.behaviours.clone(),
-            links: self.links.clone(),
-            roles: self.roles.clone(),
-            dependencies: self.dependencies.clone(),
-            backups,
-            data_digests: self.data_digests.clone(),
-            events: self.events.clone(),
-            remarks: self.remarks.clone(),
-        }
-    }
-
     /// Adds an operation, whose outcome is still unknown.
     pub fn begin_operation(
         &mut self,
@@ -533,14 +454,88 @@ impl<N: Node> Trace<N> {
         is_acked.then_some(Fact::Acked { request: operation.request, read })
     }
 
+    /// Adds the name of a role to the distinct names.
+    pub fn record_role(&mut self, role: &'static str) {
+        if !role.is_empty() && !self.roles.contains(&role) {
+            self.roles.push(role);
+        }
+    }
+}
+
+#[doc(hidden)]
+impl<N: Node> Trace<N> {
+    /// The same trace with the operations, answers and views of another type of node.
+    pub fn with_values<M: Node>(
+        self,
+        history: History<M::Spec>,
+        backups: Vec<BackupRecord<Op<M>, Ret<M>>>,
+        views: Vec<ViewRecord<M::View>>,
+    ) -> Trace<M> {
+        Trace {
+            history,
+            backups,
+            views,
+            digest: self.digest,
+            facts: self.facts,
+            gauges: self.gauges,
+            steps: self.steps,
+            noise_faults: self.noise_faults,
+            stable_leaders: self.stable_leaders,
+            fault_timeline: self.fault_timeline,
+            expectations: self.expectations,
+            recording: self.recording,
+            end: self.end,
+            ended: self.ended,
+            counts: self.counts,
+            behaviours: self.behaviours,
+            links: self.links,
+            roles: self.roles,
+            dependencies: self.dependencies,
+            data_digests: self.data_digests,
+            events: self.events,
+            remarks: self.remarks,
+        }
+    }
+
+    /// Like [`Trace::with_values`], for a copy.
+    pub fn copy_with_values<M: Node>(
+        &self,
+        history: History<M::Spec>,
+        backups: Vec<BackupRecord<Op<M>, Ret<M>>>,
+        views: Vec<ViewRecord<M::View>>,
+    ) -> Trace<M> {
+        Trace {
+            digest: self.digest,
+            history,
+            facts: self.facts.clone(),
+            gauges: self.gauges.clone(),
+            views,
+            steps: self.steps.clone(),
+            noise_faults: self.noise_faults.clone(),
+            stable_leaders: self.stable_leaders.clone(),
+            fault_timeline: self.fault_timeline.clone(),
+            expectations: self.expectations.clone(),
+            recording: self.recording,
+            end: self.end.clone(),
+            ended: self.ended,
+            counts: self.counts,
+            behaviours: self.behaviours.clone(),
+            links: self.links.clone(),
+            roles: self.roles.clone(),
+            dependencies: self.dependencies.clone(),
+            backups,
+            data_digests: self.data_digests.clone(),
+            events: self.events.clone(),
+            remarks: self.remarks.clone(),
+        }
+    }
+
     /// Whether operations on real files were recorded. Writes and syncs then only repeat them.
-    #[doc(hidden)]
     pub fn has_file_operations(&self) -> bool {
         self.events.iter().any(|record| matches!(record.kind, EventKind::FileOperation(_)))
     }
 
     /// The node at which the debugging of a failure of this run begins.
-    #[doc(hidden)]
     #[must_use]
     pub fn suspect(&self, violation: &Violation) -> NodeId {
         if let End::Panicked(panic) = &self.end {
@@ -550,13 +545,6 @@ impl<N: Node> Trace<N> {
         let named = wrong.and_then(|it| it.node).filter(|it| violation.nodes.contains(it));
         let asked = wrong.or(self.history.operations.last()).and_then(|it| it.node);
         named.or(violation.nodes.first().copied()).or(asked).unwrap_or(NodeId(1))
-    }
-
-    /// Adds the name of a role to the distinct names.
-    pub fn record_role(&mut self, role: &'static str) {
-        if !role.is_empty() && !self.roles.contains(&role) {
-            self.roles.push(role);
-        }
     }
 }
 
@@ -757,11 +745,9 @@ impl Panic {
     /// The location if the process of a node ended by itself, without a panic.
     pub const EXIT: &str = EXIT_LOCATION;
     /// In the message of such an end, these words precede the last lines of the process, which ` | ` separates.
-    #[doc(hidden)]
     pub const BEFORE_OUTPUT: &str = ", after it printed: ";
 
     /// The event in words, such as `panicked at raft_log.rs:412`.
-    #[doc(hidden)]
     pub fn describe(&self) -> String {
         match self.location.as_str() {
             Panic::EXIT => "ended".to_owned(),
@@ -967,9 +953,9 @@ pub enum EventKind {
     InGroup(&'static str, schism_core::group::GroupReport),
 }
 
+#[doc(hidden)]
 impl EventKind {
     /// Whether it changed the state of a node, a client or the network, as far as the record shows.
-    #[doc(hidden)]
     pub const fn changes_state(&self) -> bool {
         match self {
             EventKind::Fact(Fact::Member(MemberFact::Sent { .. })) => false,

@@ -108,7 +108,6 @@ impl Call {
     }
 
     /// The request and the response, each with its sender and its receiver.
-    #[doc(hidden)]
     pub fn legs(&self) -> impl DoubleEndedIterator<Item = ([NodeId; 2], &Leg)> + Clone {
         let response = self.response.iter().map(|leg| ([self.server, self.client], leg));
         [([self.client, self.server], &self.request)].into_iter().chain(response)

@@ -21,12 +21,10 @@ pub struct WarningSummary {
     /// The file with that schedule.
     pub file: Option<PathBuf>,
     /// The label and the text of a line that says how to replay it.
-    #[doc(hidden)]
     pub replay: Option<(&'static str, String)>,
 }
 
 impl WarningSummary {
-    #[doc(hidden)]
     pub const fn new(example: Warning, schedule: String) -> WarningSummary {
         WarningSummary { example, runs: 1, schedule, file: None, replay: None }
     }

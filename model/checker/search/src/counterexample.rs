@@ -96,7 +96,6 @@ impl FailureRate {
 
     /// Number of tries after which a schedule that fails this often has failed at least once, with a
     /// probability of 95%.
-    #[doc(hidden)]
     pub fn tries(self) -> u32 {
         const TRIES_MAX: u32 = 12;
         let passes = 1.0 - self.share();

@@ -28,10 +28,10 @@ use std::any::Any;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+#[doc(hidden)]
 impl<N: Node> Check<N> {
     /// The same check without its node type, for programs that handle many kinds of nodes alike.
     /// Add all properties that apply operations or read views before this call.
-    #[doc(hidden)]
     pub fn erase(&self) -> Check<AnyNode> {
         Check { subject: self.subject.erase(), settings: self.settings.clone() }
     }

@@ -238,7 +238,6 @@ pub trait ExploredNodes: Send + Sync {
     fn schedule(&self, indices: &[usize]) -> Option<String>;
 
     /// The number of states computed so far, the number of different ones, and the length of the longest path.
-    #[doc(hidden)]
     fn counters(&self) -> Option<[usize; 3]> {
         None
     }

@@ -75,25 +75,6 @@ impl<N: Node> Check<N> {
         self.try_run_reporting(progress, &mut |_| {}, &mut |_| {})
     }
 
-    /// Like [`Check::try_run_announcing`]. If the search keeps going, `on_report` receives the report on each failure as
-    /// soon as it is ready. The first one gets further lines at the end.
-    #[doc(hidden)]
-    #[track_caller]
-    pub fn try_run_reporting(
-        self,
-        progress: &mut dyn FnMut(u64),
-        announce: &mut dyn FnMut(&str),
-        on_report: &mut dyn FnMut(&CheckReport),
-    ) -> Result<CheckReport, Error> {
-        let mut engine = self.engine();
-        if engine.subject.name.is_empty() {
-            engine.subject.name = test_name(Location::caller());
-            // Earlier releases saved the failures of such a check under the empty name.
-            engine.settings.aliases.push(String::new());
-        }
-        try_run(engine, progress, announce, on_report)
-    }
-
     /// Replays one schedule instead of hunting. `place` says in the report where it came from.
     ///
     /// # Errors
@@ -120,17 +101,6 @@ impl<N: Node> Check<N> {
         progress: &mut dyn FnMut(u64),
     ) -> Result<FalseAlarms, Error> {
         find_false_alarms(self.engine(), seed, cases, jobs, progress)
-    }
-
-    /// Like [`Check::confirm`]. Also returns the entries for a report.
-    #[doc(hidden)]
-    pub fn confirm(
-        self,
-        saved: &SavedFailure,
-        path: Option<&Path>,
-        progress: &mut dyn FnMut(u64),
-    ) -> Result<(Confirmation, ConfirmationEntries), Error> {
-        confirm(self.engine(), saved, path, progress)
     }
 
     /// Opens the Explorer on this port of the loopback interface, at the failure of a saved
@@ -161,17 +131,6 @@ impl<N: Node> Check<N> {
     /// The text cannot be parsed as a schedule, or it expects nothing.
     pub fn run_scenario(self, name: &str, scenario: &str) -> Result<ScenarioResult, Error> {
         run_scenario(self.engine(), name, scenario)
-    }
-
-    /// Like [`Check::shrink_saved`]. Also returns the entries of the report.
-    #[doc(hidden)]
-    pub fn shrink_saved(
-        self,
-        saved: &SavedFailure,
-        refresh: bool,
-        progress: &mut dyn FnMut(u64),
-    ) -> Result<Option<(SavedShrinkResult, Report)>, Error> {
-        shrink_saved(self.engine(), saved, refresh, progress)
     }
 
     /// Replaces the cases of the check by variations of a scenario: with other nodes, times and
@@ -218,13 +177,54 @@ impl<N: Node> Check<N> {
     }
 }
 
+#[doc(hidden)]
+impl<N: Node> Check<N> {
+    /// Like [`Check::try_run_announcing`]. If the search keeps going, `on_report` receives the report on each failure as
+    /// soon as it is ready. The first one gets further lines at the end.
+    #[track_caller]
+    pub fn try_run_reporting(
+        self,
+        progress: &mut dyn FnMut(u64),
+        announce: &mut dyn FnMut(&str),
+        on_report: &mut dyn FnMut(&CheckReport),
+    ) -> Result<CheckReport, Error> {
+        let mut engine = self.engine();
+        if engine.subject.name.is_empty() {
+            engine.subject.name = test_name(Location::caller());
+            // Earlier releases saved the failures of such a check under the empty name.
+            engine.settings.aliases.push(String::new());
+        }
+        try_run(engine, progress, announce, on_report)
+    }
+
+    /// Like [`Check::confirm`]. Also returns the entries for a report.
+    pub fn confirm(
+        self,
+        saved: &SavedFailure,
+        path: Option<&Path>,
+        progress: &mut dyn FnMut(u64),
+    ) -> Result<(Confirmation, ConfirmationEntries), Error> {
+        confirm(self.engine(), saved, path, progress)
+    }
+
+    /// Like [`Check::shrink_saved`]. Also returns the entries of the report.
+    pub fn shrink_saved(
+        self,
+        saved: &SavedFailure,
+        refresh: bool,
+        progress: &mut dyn FnMut(u64),
+    ) -> Result<Option<(SavedShrinkResult, Report)>, Error> {
+        shrink_saved(self.engine(), saved, refresh, progress)
+    }
+}
+
+#[doc(hidden)]
 impl Check<AnyNode> {
     /// Runs the schedule of a file as a scenario if it is one, and otherwise like [`Check::replay`]. Returns
     /// the full record of the run that was judged, too.
     ///
     /// # Errors
     /// A system outside of the simulator does not work even without faults.
-    #[doc(hidden)]
     pub fn run_file(
         &self,
         saved: &SavedFailure,

@@ -27,7 +27,6 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
 
 /// Programs as nodes of the simulator.
-#[doc(hidden)]
 pub trait SimulatedSystem: Send + Sync + 'static {
     /// Its operations are those of the check, with or without their type. Its views are those of the check.
     type Node: Node;
@@ -83,8 +82,19 @@ pub trait SimulatedSystem: Send + Sync + 'static {
 }
 
 impl<N: Node> Check<N> {
+    /// Adds a property that applies operations. An erased check gets an error if it cannot do that.
+    pub(super) fn promise(mut self, property: Arc<dyn Property<N>>) -> Self {
+        match (&mut self as &mut dyn Any).downcast_mut::<Check<AnyNode>>() {
+            Some(erased) => erased.promise_without_types(property.name()),
+            None => self.subject.add_for_clients(property),
+        }
+        self
+    }
+}
+
+#[doc(hidden)]
+impl<N: Node> Check<N> {
     /// Names the programs and scripts that the nodes run. Saved failures record their digests.
-    #[doc(hidden)]
     pub fn with_programs(
         mut self,
         find: impl Fn() -> Vec<PathBuf> + Send + Sync + 'static,
@@ -94,7 +104,6 @@ impl<N: Node> Check<N> {
     }
 
     /// Adds container images to the [programs](Check::with_programs), each with a description and a digest.
-    #[doc(hidden)]
     pub fn with_images(mut self, images: &[(String, u64)]) -> Self {
         self.subject.programs.iter_mut().for_each(|it| Arc::make_mut(it).set_images(images));
         self
@@ -105,7 +114,6 @@ impl<N: Node> Check<N> {
     ///
     /// # Panics
     /// The check has no programs; see [`Check::with_programs`].
-    #[doc(hidden)]
     pub fn with_virtual_time<S: SimulatedSystem>(&self, system: S) -> Check<AnyNode> {
         let mut check = self.erase();
         let real = check.subject.active_runner().clone();
@@ -142,7 +150,6 @@ impl<N: Node> Check<N> {
     }
 
     /// Lets this check run in the kind of time that was chosen for the result of its [`Check::with_virtual_time`].
-    #[doc(hidden)]
     pub fn with_time_of(mut self, erased: &Check<AnyNode>) -> Self {
         let subject = &mut self.subject;
         subject.own_runner = Arc::new(Restored(erased.subject.active_runner().clone()));
@@ -152,24 +159,13 @@ impl<N: Node> Check<N> {
         self
     }
 
-    /// Adds a property that applies operations. An erased check gets an error if it cannot do that.
-    pub(super) fn promise(mut self, property: Arc<dyn Property<N>>) -> Self {
-        match (&mut self as &mut dyn Any).downcast_mut::<Check<AnyNode>>() {
-            Some(erased) => erased.promise_without_types(property.name()),
-            None => self.subject.add_for_clients(property),
-        }
-        self
-    }
-
     /// Whether the nodes are programs that can run in real and in virtual time.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_both_times(&self) -> bool {
         self.subject.runner_choice().is_some()
     }
 
     /// Whether its programs could also run as real processes.
-    #[doc(hidden)]
     #[must_use]
     pub fn allows_real_time(&self) -> bool {
         self.subject.runner_choice().is_some_and(|it| it.real.validate(&Nemesis::NONE).is_ok())
@@ -191,16 +187,17 @@ impl Check<AnyNode> {
             }
         }
     }
+}
 
+#[doc(hidden)]
+impl Check<AnyNode> {
     /// The kind of time in which the nodes run.
-    #[doc(hidden)]
     #[must_use]
     pub fn time(&self) -> TimeKind {
         self.subject.time()
     }
 
     /// Sets the kind of time without a trial, if the check has both.
-    #[doc(hidden)]
     pub fn set_time(&mut self, time: TimeKind) {
         self.subject.set_time(time);
     }
@@ -210,7 +207,6 @@ impl Check<AnyNode> {
     ///
     /// # Errors
     /// The time that was asked for is impossible. The error names the cause.
-    #[doc(hidden)]
     pub fn choose_time(&mut self, request: TimeRequest<'_>) -> Result<Option<String>, Error> {
         let stop = &self.settings.stop;
         let _scope = CancelScope::new(stop, None);
@@ -225,7 +221,6 @@ impl Check<AnyNode> {
     }
 
     /// A sentence for each program of a saved failure that this check does not run.
-    #[doc(hidden)]
     #[must_use]
     pub fn changed_programs(&self, saved: &SavedFailure) -> Vec<String> {
         self.subject.changed_programs(saved)

@@ -2,11 +2,9 @@
 //! fails, and creates the report.
 
 pub(crate) mod keep_going;
-#[doc(hidden)]
 pub mod run_folder;
 pub(crate) mod run_scenario;
 pub(crate) mod test_progress;
-#[doc(hidden)]
 pub mod tour;
 mod warning_files;
 

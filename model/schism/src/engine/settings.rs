@@ -235,43 +235,10 @@ impl Settings {
         }
     }
 
-    /// Prints the phases of a check of programs, and the progress of slow reruns, on standard error.
-    #[doc(hidden)]
-    pub fn show_reruns(&mut self) {
-        self.invocation.rerun_output.get_or_insert(|text| print_to_stderr(text));
-    }
-
     /// Counts the time of a phase before the search as a part of the search.
     pub(crate) fn spend(&mut self, time: Duration) {
         self.invocation.time_spent += time;
         self.effort.time = self.effort.time.map(|limit| limit.saturating_sub(time));
-    }
-
-    /// Runs only one shard of the search. Its cases depend neither on this machine nor on chance:
-    /// without a seed, all shards take that of CI.
-    #[doc(hidden)]
-    pub fn set_shard(&mut self, shard: Shard) {
-        self.budget.shard = shard;
-        self.seed.get_or_insert(CI_SEED);
-        self.budget.has_default_cases = false;
-    }
-
-    /// Begins the search near the schedules that `schism report --corpus` has merged in `folder` for
-    /// the target with this name.
-    #[doc(hidden)]
-    pub fn set_shared_corpus(&mut self, folder: &Path, name: &str) {
-        self.corpus = Some(folder.join(target_folder(name)));
-        self.budget.is_corpus_shared = true;
-        self.time_min = Duration::ZERO;
-    }
-
-    /// The effort, with only the cases of the shard.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn own_effort(&self) -> Effort {
-        let range = self.effort.limit().map(|limit| self.budget.shard.range(limit));
-        let cases = range.map_or(self.effort.cases, |range| range.end - range.start);
-        Effort { cases, ..self.effort }
     }
 
     /// Whether the result needs the data of a page.
@@ -300,6 +267,38 @@ impl Settings {
             // Only 32 bits, so that it is short enough to type.
             Seed(u64::from(TestRunner::new(self.proptest.clone()).rng().next_u32()))
         })
+    }
+}
+
+#[doc(hidden)]
+impl Settings {
+    /// Prints the phases of a check of programs, and the progress of slow reruns, on standard error.
+    pub fn show_reruns(&mut self) {
+        self.invocation.rerun_output.get_or_insert(|text| print_to_stderr(text));
+    }
+
+    /// Runs only one shard of the search. Its cases depend neither on this machine nor on chance:
+    /// without a seed, all shards take that of CI.
+    pub fn set_shard(&mut self, shard: Shard) {
+        self.budget.shard = shard;
+        self.seed.get_or_insert(CI_SEED);
+        self.budget.has_default_cases = false;
+    }
+
+    /// Begins the search near the schedules that `schism report --corpus` has merged in `folder` for
+    /// the target with this name.
+    pub fn set_shared_corpus(&mut self, folder: &Path, name: &str) {
+        self.corpus = Some(folder.join(target_folder(name)));
+        self.budget.is_corpus_shared = true;
+        self.time_min = Duration::ZERO;
+    }
+
+    /// The effort, with only the cases of the shard.
+    #[must_use]
+    pub fn own_effort(&self) -> Effort {
+        let range = self.effort.limit().map(|limit| self.budget.shard.range(limit));
+        let cases = range.map_or(self.effort.cases, |range| range.end - range.start);
+        Effort { cases, ..self.effort }
     }
 }
 

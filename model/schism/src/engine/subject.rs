@@ -328,7 +328,6 @@ impl<N: Node> Subject<N> {
     }
 
     /// The schedule that fails in place of the `saved` one, if there is one.
-    #[doc(hidden)]
     #[must_use]
     pub fn failing_variation(
         &self,
@@ -516,7 +515,6 @@ impl<N: Node> Subject<N> {
     }
 
     /// Why the claim of availability cannot be checked.
-    #[doc(hidden)]
     #[must_use]
     pub fn availability_problem(&self) -> Option<String> {
         let claim = self.promises.availability.as_ref()?;
@@ -564,7 +562,6 @@ impl<N: Node> Subject<N> {
     }
 
     /// The properties that [allow stale reads](Property::allows_stale_reads).
-    #[doc(hidden)]
     pub fn lag_tolerant_properties(&self) -> Vec<Arc<dyn Property<N>>> {
         let added = self.properties.iter().filter_map(|judge| match judge {
             Judge::Added(property) if property.allows_stale_reads() => Some(property.clone()),

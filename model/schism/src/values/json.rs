@@ -134,7 +134,7 @@ impl<T: Debug> Debug for Json<T> {
 mod tests {
     use super::*;
     use crate::Schedule;
-    use crate::schedule::Action;
+    use schism_core::schedule::Action;
 
     #[derive(Clone, PartialEq, Debug, Serialize, serde::Deserialize)]
     enum Op {

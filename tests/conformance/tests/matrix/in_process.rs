@@ -3,8 +3,6 @@
 use super::{Mode, Outcome, Row, Way};
 use schism::check::{Check, CheckVerdict, Cluster, RunVerdict};
 use schism::fact::Entry;
-use schism::fault::Target;
-use schism::schedule::{Action, When};
 use schism::spec::{kv, workload};
 use schism::warning::WarningLevel;
 use schism::{Event, Fact, Io, Node, NodeId, RequestId, Spec};
@@ -13,6 +11,8 @@ use schism_conformance::replica::{
 };
 use schism_conformance::story::LogFact;
 use schism_conformance::{client, server};
+use schism_core::fault::Target;
+use schism_core::schedule::{Action, When};
 use schism_tokio::{ClientError, Host, Setup};
 use serde::{Serialize, de::DeserializeOwned};
 use std::time::Duration;

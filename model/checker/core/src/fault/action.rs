@@ -105,7 +105,6 @@ pub fn word_of_action(name: &str) -> String {
 
 impl Fault {
     /// The action that this step begins in a cluster with an operator.
-    #[doc(hidden)]
     #[must_use]
     pub fn action_name(&self) -> Option<&str> {
         match self {
@@ -116,8 +115,14 @@ impl Fault {
 }
 
 impl Nemesis {
+    fn has_disturbance(&self, word: &str) -> bool {
+        self.disturbances().iter().any(|own| own.name == word)
+    }
+}
+
+#[doc(hidden)]
+impl Nemesis {
     /// The same claim for a target file with these actions. It names each of them in place of [`ALL_ACTIONS`].
-    #[doc(hidden)]
     #[must_use]
     pub fn with_actions(mut self, actions: ActionSet) -> Nemesis {
         if self.has_disturbance(ALL_ACTIONS) && !actions.all.is_empty() {
@@ -132,11 +137,6 @@ impl Nemesis {
         self
     }
 
-    fn has_disturbance(&self, word: &str) -> bool {
-        self.disturbances().iter().any(|own| own.name == word)
-    }
-
-    #[doc(hidden)]
     pub fn allows_action(&self, name: &str) -> bool {
         self.includes(FaultKind::Disturbances)
             && (self.disturbances().is_empty()
@@ -145,12 +145,10 @@ impl Nemesis {
     }
 
     /// The actions of the target file that the claim allows.
-    #[doc(hidden)]
     pub fn claimed_actions(&self) -> impl Iterator<Item = &ActionTraits> {
         self.actions.all.iter().filter(|action| self.allows_action(&action.name))
     }
 
-    #[doc(hidden)]
     pub fn action(&self, name: &str) -> Option<&ActionTraits> {
         self.actions.all.iter().find(|action| action.name == name)
     }

@@ -39,7 +39,6 @@ pub enum FileCall {
 }
 
 impl FileCall {
-    #[doc(hidden)]
     pub const ALL: [FileCall; 6] = [
         FileCall::Writes,
         FileCall::Syncs,
@@ -129,13 +128,11 @@ impl FileOperation {
 }
 
 impl FilePoint {
-    #[doc(hidden)]
     #[must_use]
     pub const fn new(is_after: bool, call: FileCall, files: FilePattern) -> FilePoint {
         FilePoint { is_after, call, files, nth: 1 }
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub const fn at_nth(mut self, nth: u32) -> FilePoint {
         self.nth = nth;
@@ -143,7 +140,6 @@ impl FilePoint {
     }
 
     /// Whether the point is at this operation.
-    #[doc(hidden)]
     pub fn matches(&self, operation: &FileOperation, kernel: KernelVersion) -> bool {
         operation
             .call(kernel)

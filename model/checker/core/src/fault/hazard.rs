@@ -64,7 +64,6 @@ pub enum OperatorStep {
 
 impl OperatorStep {
     /// The hazard without which the step has no effect.
-    #[doc(hidden)]
     pub const fn hazard(&self) -> Option<Hazard> {
         match self {
             OperatorStep::Contact(_) | OperatorStep::SkipSetupWrite => None,
@@ -87,7 +86,6 @@ impl fmt::Display for OperatorStep {
 
 impl Fault {
     /// Whether clients, tests or an operator would wait with this step until the cluster has formed.
-    #[doc(hidden)]
     pub fn needs_formed_cluster(&self) -> bool {
         match self {
             Fault::Operator(step) => *step != OperatorStep::Form,

@@ -106,7 +106,6 @@ impl HostFault {
     }
 
     /// Whether this is the name of a host fault that needs no argument.
-    #[doc(hidden)]
     pub fn has_no_argument(name: &str) -> bool {
         HostFault::parse(name).is_some_and(|fault| fault.arguments() == (1..=1))
     }
@@ -130,13 +129,11 @@ impl HostFault {
     }
 
     /// Whether a smaller argument makes the fault worse.
-    #[doc(hidden)]
     pub const fn is_worse_if_smaller(self) -> bool {
         matches!(self, HostFault::Descriptors | HostFault::MemoryMb)
     }
 
     /// Checks that the argument is among [`HostFault::arguments`].
-    #[doc(hidden)]
     pub fn check_argument(self, argument: u64) -> Result<(), String> {
         match *self.arguments().end() {
             _ if self.arguments().contains(&argument) => Ok(()),

@@ -57,7 +57,6 @@ pub enum ReplyLoss {
 }
 
 impl Interception {
-    #[doc(hidden)]
     #[must_use]
     pub const fn new(
         nth: u32,
@@ -81,7 +80,6 @@ impl Interception {
 }
 
 impl ReplyLoss {
-    #[doc(hidden)]
     pub const fn kind(self) -> FaultKind {
         match self {
             ReplyLoss::Reset => FaultKind::Disturbances,
@@ -95,7 +93,6 @@ impl ReplyLoss {
     }
 
     /// The longest time for which the reply is blocked, if it is.
-    #[doc(hidden)]
     pub const fn blocks_for(&mut self) -> Option<&mut Duration> {
         use ReplyLoss::{Crash, Cut, Delay, Hold, Lose, Pause, Reset};
         match self {
@@ -105,7 +102,6 @@ impl ReplyLoss {
     }
 
     /// The disturbance of a fault model that allows [`ReplyLoss::Reset`].
-    #[doc(hidden)]
     pub fn reset_word(claim: &Nemesis) -> Option<&'static str> {
         [LINK_RESETS, HostFault::ResetConnections.name()].into_iter().find(|it| names(claim, it))
     }
@@ -114,7 +110,6 @@ impl ReplyLoss {
     ///
     /// Faults of links spare the clients, and tests may rely on that. So clients lose replies only if the fault model
     /// has another fault that leaves them without one.
-    #[doc(hidden)]
     pub fn claimed(
         claim: &Nemesis,
         is_for_client: bool,

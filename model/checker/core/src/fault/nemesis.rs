@@ -116,13 +116,6 @@ impl Nemesis {
         self.with(kind)
     }
 
-    /// Removes the disturbances that `is_needed` does not select by their names.
-    #[doc(hidden)]
-    pub fn retain_disturbances(mut self, is_needed: impl Fn(&str) -> bool) -> Nemesis {
-        self.disturbances.retain(|disturbance| is_needed(&disturbance.name));
-        self
-    }
-
     /// Claims that the system survives crashes between any two effects; what was written stays.
     #[must_use]
     #[doc(alias("kill", "bounce"))]
@@ -261,25 +254,6 @@ impl Nemesis {
         self.with(FaultKind::Damage)
     }
 
-    /// Whether damage is not limited to other kinds or files.
-    #[doc(hidden)]
-    pub fn allows_damage(&self, what: DiskFault, files: Option<&FilePattern>) -> bool {
-        let allows = |(kind, claimed): &(DamageKind, Option<FilePattern>)| {
-            DamageKind::of(what) == Some(*kind) && (claimed.is_none() || claimed.as_ref() == files)
-        };
-        self.damages.is_empty() || self.damages.iter().any(allows)
-    }
-
-    /// The words that limit damage, such as `damage:flips:*.wal`.
-    #[doc(hidden)]
-    pub fn damage_words(&self) -> Vec<String> {
-        let word = |(kind, files): &(DamageKind, Option<FilePattern>)| match files {
-            Some(files) => format!("damage:{}:{files}", kind.word()),
-            None => format!("damage:{}", kind.word()),
-        };
-        self.damages.iter().map(word).collect()
-    }
-
     /// Limits the number of nodes per run whose disks may lie, or lose or corrupt durable data. The
     /// default is the largest minority.
     #[must_use]
@@ -346,12 +320,6 @@ impl Nemesis {
     #[must_use]
     pub fn link_resets(self) -> Nemesis {
         self.retain_disturbances(|name| name != LINK_RESETS).disturbance(LINK_RESETS, 1..=1)
-    }
-
-    /// Whether the claim has [`Nemesis::link_resets`].
-    #[doc(hidden)]
-    pub fn has_link_resets(&self) -> bool {
-        self.disturbances.iter().any(|own| own.name == LINK_RESETS)
     }
 
     /// Claims that a tokio service survives a panic that ends only a task or a thread. Without this,
@@ -431,6 +399,37 @@ impl Nemesis {
     /// The kinds that the claim names, in the order of [`FaultKind::ALL`].
     pub fn kinds(&self) -> impl Iterator<Item = FaultKind> + '_ {
         FaultKind::ALL.into_iter().filter(|kind| self.includes(*kind))
+    }
+}
+
+#[doc(hidden)]
+impl Nemesis {
+    /// Removes the disturbances that `is_needed` does not select by their names.
+    pub fn retain_disturbances(mut self, is_needed: impl Fn(&str) -> bool) -> Nemesis {
+        self.disturbances.retain(|disturbance| is_needed(&disturbance.name));
+        self
+    }
+
+    /// Whether damage is not limited to other kinds or files.
+    pub fn allows_damage(&self, what: DiskFault, files: Option<&FilePattern>) -> bool {
+        let allows = |(kind, claimed): &(DamageKind, Option<FilePattern>)| {
+            DamageKind::of(what) == Some(*kind) && (claimed.is_none() || claimed.as_ref() == files)
+        };
+        self.damages.is_empty() || self.damages.iter().any(allows)
+    }
+
+    /// The words that limit damage, such as `damage:flips:*.wal`.
+    pub fn damage_words(&self) -> Vec<String> {
+        let word = |(kind, files): &(DamageKind, Option<FilePattern>)| match files {
+            Some(files) => format!("damage:{}:{files}", kind.word()),
+            None => format!("damage:{}", kind.word()),
+        };
+        self.damages.iter().map(word).collect()
+    }
+
+    /// Whether the claim has [`Nemesis::link_resets`].
+    pub fn has_link_resets(&self) -> bool {
+        self.disturbances.iter().any(|own| own.name == LINK_RESETS)
     }
 }
 

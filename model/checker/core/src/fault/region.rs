@@ -33,7 +33,6 @@ impl RegionFault {
     }
 
     /// The same step for a single node.
-    #[doc(hidden)]
     pub const fn of_node(self, node: Target) -> Fault {
         match self {
             RegionFault::Crash => Fault::Crash { node, point: None },

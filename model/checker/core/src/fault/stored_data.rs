@@ -66,7 +66,6 @@ impl KeptPages {
     }
 
     /// One of three simpler selections: with half the group, without its first page, or without its last.
-    #[doc(hidden)]
     pub fn simpler(self, variant: usize) -> Option<KeptPages> {
         let simpler = match variant {
             0 => KeptPages::new(self.mask, self.every / 2),
@@ -118,7 +117,6 @@ pub enum DamageKind {
 }
 
 impl DamageKind {
-    #[doc(hidden)]
     pub const ALL: [DamageKind; 6] = [
         DamageKind::Tears,
         DamageKind::Misdirects,
@@ -141,7 +139,6 @@ impl DamageKind {
         }
     }
 
-    #[doc(hidden)]
     pub const fn of(fault: DiskFault) -> Option<DamageKind> {
         Some(match fault {
             DiskFault::Tears => DamageKind::Tears,
@@ -154,7 +151,6 @@ impl DamageKind {
         })
     }
 
-    #[doc(hidden)]
     pub const fn hits_one_file(self) -> bool {
         !matches!(self, DamageKind::Wipe | DamageKind::Revert)
     }
@@ -167,7 +163,6 @@ pub struct FilePattern(String);
 
 impl FilePattern {
     /// The reason why simulated nodes with real files have no corrupted writes in some of them.
-    #[doc(hidden)]
     pub const NOTE_IMPOSSIBLE: &str =
         "in virtual time, `tears` and `misdirects` cannot be limited to files";
 
@@ -208,7 +203,6 @@ impl fmt::Display for FilePattern {
 
 impl Fault {
     /// The crash point and the kept data, if this is the power loss of one node.
-    #[doc(hidden)]
     #[must_use]
     pub const fn as_power_loss(&self) -> Option<(Option<CrashPoint>, KeptData)> {
         match *self {
@@ -223,7 +217,6 @@ impl Fault {
     }
 
     /// A crash at the same point, if this is the power loss of one node.
-    #[doc(hidden)]
     pub fn without_power_loss(&self) -> Option<Fault> {
         match self.clone() {
             Fault::PowerLoss { node, point, .. }
@@ -238,7 +231,6 @@ impl Fault {
     }
 
     /// The fault of a disk and the files to which it is limited, if this is one.
-    #[doc(hidden)]
     #[must_use]
     pub const fn as_disk_fault(&self) -> Option<(DiskFault, Option<&FilePattern>)> {
         match self {

@@ -88,14 +88,12 @@ pub fn is_version_change(name: &str) -> bool {
 
 impl Fault {
     /// The step `upgrade`, or else `downgrade`.
-    #[doc(hidden)]
     pub fn version_change(node: Target, is_upgrade: bool) -> Fault {
         let name = if is_upgrade { UPGRADES } else { DOWNGRADES }.to_owned();
         Fault::Disturb { node, name, argument: 1, lasts: None }
     }
 
     /// `true` for the step `upgrade`, and `false` for `downgrade`.
-    #[doc(hidden)]
     pub fn as_version_change(&self) -> Option<bool> {
         match self {
             Fault::Disturb { name, argument: 1, lasts: None, .. } if is_version_change(name) => {
@@ -107,19 +105,6 @@ impl Fault {
 }
 
 impl Nemesis {
-    /// The nodes of a target file that have this role or name.
-    #[doc(hidden)]
-    pub fn nodes_called(&self, name: &str) -> Vec<NodeId> {
-        let nodes = (1..).map(NodeId).zip(&self.named_nodes);
-        nodes.filter(|(_, node)| node.role == name || node.name == name).map(|(id, _)| id).collect()
-    }
-
-    /// The name that a target file gives a node.
-    #[doc(hidden)]
-    pub fn name_of(&self, node: NodeId) -> Option<&str> {
-        self.named_nodes.get((node.0 as usize).checked_sub(1)?).map(|node| &*node.name)
-    }
-
     /// The same target with the name of its node, for people.
     pub(crate) fn with_name(&self, target: &Target) -> Target {
         match target {
@@ -127,5 +112,19 @@ impl Nemesis {
             Target::Role(_) => None,
         }
         .unwrap_or_else(|| target.clone())
+    }
+}
+
+#[doc(hidden)]
+impl Nemesis {
+    /// The nodes of a target file that have this role or name.
+    pub fn nodes_called(&self, name: &str) -> Vec<NodeId> {
+        let nodes = (1..).map(NodeId).zip(&self.named_nodes);
+        nodes.filter(|(_, node)| node.role == name || node.name == name).map(|(id, _)| id).collect()
+    }
+
+    /// The name that a target file gives a node.
+    pub fn name_of(&self, node: NodeId) -> Option<&str> {
+        self.named_nodes.get((node.0 as usize).checked_sub(1)?).map(|node| &*node.name)
     }
 }

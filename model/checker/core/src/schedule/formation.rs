@@ -14,16 +14,17 @@ impl<Op> Schedule<Op> {
             |it: &Step<Op>| matches!(it.action, Action::Fault(Fault::Operator(OperatorStep::Form)));
         self.claim.has_hazard(Hazard::StartupFaults) && self.steps.iter().any(is_form)
     }
+}
 
+#[doc(hidden)]
+impl<Op> Schedule<Op> {
     /// Whether it has a step `form` that takes effect.
-    #[doc(hidden)]
     #[must_use]
     pub fn begins_unformed(&self) -> bool {
         self.asks_for_formation() && self.steps.iter().all(fits_formation)
     }
 
     /// Whether it has the step `skip-setup-write`.
-    #[doc(hidden)]
     #[must_use]
     pub fn skips_setup_write(&self) -> bool {
         self.steps.iter().any(|step| {
@@ -32,7 +33,6 @@ impl<Op> Schedule<Op> {
     }
 
     /// A copy without the steps that keep `form` from taking effect; `None` if it has no such step.
-    #[doc(hidden)]
     pub fn fit_to_formation(&self) -> Option<Schedule<Op>>
     where
         Op: Clone,

@@ -42,8 +42,8 @@ pub fn parse_operation<Op: FromStr<Err: Display>>(text: &str) -> Result<Op, Stri
     text.parse().map_err(|error: Op::Err| error.to_string())
 }
 
+#[doc(hidden)]
 impl<Op> Schedule<Op> {
-    #[doc(hidden)]
     pub fn parse_with(text: &str, parse_op: ParseOp<Op>) -> Result<Schedule<Op>, Error> {
         // Some editors put a byte order mark at the start of a file.
         let text = schism_base::text::without_mark(text);

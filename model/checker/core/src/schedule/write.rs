@@ -34,21 +34,6 @@ impl<Op: Display> Display for Schedule<Op> {
 }
 
 impl<Op: Display> Schedule<Op> {
-    /// An action with the names that a target file gives its nodes.
-    #[doc(hidden)]
-    pub fn with_names<'a>(&self, action: &'a Action<Op>) -> Action<&'a Op> {
-        let mut action = match action {
-            Action::Request { client, to, op } => {
-                Action::Request { client: *client, to: to.clone(), op }
-            }
-            Action::Fault(fault) => Action::Fault(fault.clone()),
-            Action::Expect(expectation) => Action::Expect(expectation.clone()),
-            Action::Load(load) => Action::Load(load.clone()),
-        };
-        action.targets_mut().into_iter().for_each(|target| *target = self.claim.with_name(target));
-        action
-    }
-
     /// Writes the schedule on one line, for an environment variable or a message. It can be parsed
     /// again, because `;` ends a line just as a line break does.
     ///
@@ -72,6 +57,23 @@ impl<Op: Display> Schedule<Op> {
             );
         }
         text
+    }
+}
+
+#[doc(hidden)]
+impl<Op: Display> Schedule<Op> {
+    /// An action with the names that a target file gives its nodes.
+    pub fn with_names<'a>(&self, action: &'a Action<Op>) -> Action<&'a Op> {
+        let mut action = match action {
+            Action::Request { client, to, op } => {
+                Action::Request { client: *client, to: to.clone(), op }
+            }
+            Action::Fault(fault) => Action::Fault(fault.clone()),
+            Action::Expect(expectation) => Action::Expect(expectation.clone()),
+            Action::Load(load) => Action::Load(load.clone()),
+        };
+        action.targets_mut().into_iter().for_each(|target| *target = self.claim.with_name(target));
+        action
     }
 }
 

@@ -30,14 +30,12 @@ pub struct EventuallyConsistent;
 
 impl EventuallyConsistent {
     /// Whether a final read returned the value of a write, although a later one was acknowledged.
-    #[doc(hidden)]
     pub fn has_earlier_winner<S: Spec>(history: &History<S>) -> bool {
         let is_earlier =
             |reads: &Vec<usize>| register::is_earlier_winner(&history.operations, reads[0]);
         final_reads(history, &history.superseded_reads()).iter().any(is_earlier)
     }
     /// Whether it knows how the writes of this specification merge. Otherwise it can only compare the replicas.
-    #[doc(hidden)]
     pub fn knows_writes_of<S: Spec>() -> bool {
         const SAMPLES: u64 = 200;
         let mut draws = Seed(0).draws();

@@ -164,7 +164,6 @@ impl<N: Node> Property<N> for Always<N::View> {
 pub struct Reach<View> {
     /// Description of the state.
     pub name: String,
-    #[doc(hidden)]
     pub predicate: Box<dyn Fn(&View) -> bool + Send + Sync>,
 }
 

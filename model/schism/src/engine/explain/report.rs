@@ -35,9 +35,11 @@ impl CheckVerdict {
             CheckVerdict::Unknown => "unknown",
         }
     }
+}
 
+#[doc(hidden)]
+impl CheckVerdict {
     /// The verdict's name on pages and in the names of folders.
-    #[doc(hidden)]
     #[must_use]
     pub const fn past_word(self) -> &'static str {
         match self {
@@ -142,22 +144,6 @@ impl CheckReport {
         Article { name: self.name.clone(), verdict, headline, report, ..Article::default() }
     }
 
-    /// The entries of the report, to which a command can add its own.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn entries(&self) -> Report {
-        let mut entries = self.record.entries.clone();
-        entries.trim_end();
-        entries
-    }
-
-    /// The entries of the summary.
-    #[doc(hidden)]
-    #[must_use]
-    pub const fn summary_entries(&self) -> &Report {
-        &self.record.summary_entries
-    }
-
     pub(crate) fn set_report(&mut self, entries: Report) {
         (self.report, self.record.entries) = (entries.to_string(), entries);
     }
@@ -199,14 +185,6 @@ impl CheckReport {
         self.append(&Report::new(section), section);
     }
 
-    /// Adds a text behind the label of its topic, if there is a text. It is not wrapped.
-    #[doc(hidden)]
-    pub fn add_entry(&mut self, topic: ReportTopic, text: impl Into<Option<String>>) {
-        if let Some(text) = text.into() {
-            self.add_entries(|report| report.add_line(topic, &text));
-        }
-    }
-
     /// Adds a wrapped text behind the label of its topic.
     pub(crate) fn add_paragraph(&mut self, topic: ReportTopic, text: &str) {
         self.add_entries(|report| report.add_labelled(topic, text, usize::MAX));
@@ -231,8 +209,44 @@ impl CheckReport {
         &self.record.neighbours
     }
 
+    pub(crate) fn add_neighbour_notes(&mut self) {
+        let notes = self.neighbour_notes();
+        self.add_entries(|report| report.add_notes(&notes));
+    }
+
+    pub(crate) fn set_verdict(&mut self, verdict: &RunVerdict) {
+        match verdict {
+            RunVerdict::Held => self.verdict = CheckVerdict::Pass,
+            RunVerdict::Unknown(_) => self.verdict = CheckVerdict::Unknown,
+            RunVerdict::Broken(violation) => self.set_failure(&violation.failure),
+        }
+    }
+}
+
+#[doc(hidden)]
+impl CheckReport {
+    /// The entries of the report, to which a command can add its own.
+    #[must_use]
+    pub fn entries(&self) -> Report {
+        let mut entries = self.record.entries.clone();
+        entries.trim_end();
+        entries
+    }
+
+    /// The entries of the summary.
+    #[must_use]
+    pub const fn summary_entries(&self) -> &Report {
+        &self.record.summary_entries
+    }
+
+    /// Adds a text behind the label of its topic, if there is a text. It is not wrapped.
+    pub fn add_entry(&mut self, topic: ReportTopic, text: impl Into<Option<String>>) {
+        if let Some(text) = text.into() {
+            self.add_entries(|report| report.add_line(topic, &text));
+        }
+    }
+
     /// The notes on the neighbours of the saved failures that count as fixed.
-    #[doc(hidden)]
     #[must_use]
     pub fn neighbour_notes(&self) -> Vec<Note> {
         let fixed = || self.neighbours().iter().filter(|(_, it)| it.failing.is_none());
@@ -275,19 +289,6 @@ impl CheckReport {
             }));
         }
         notes
-    }
-
-    pub(crate) fn add_neighbour_notes(&mut self) {
-        let notes = self.neighbour_notes();
-        self.add_entries(|report| report.add_notes(&notes));
-    }
-
-    pub(crate) fn set_verdict(&mut self, verdict: &RunVerdict) {
-        match verdict {
-            RunVerdict::Held => self.verdict = CheckVerdict::Pass,
-            RunVerdict::Unknown(_) => self.verdict = CheckVerdict::Unknown,
-            RunVerdict::Broken(violation) => self.set_failure(&violation.failure),
-        }
     }
 }
 

@@ -179,61 +179,57 @@ impl CheckReport {
         &self.record.also_broken
     }
 
+    pub(crate) fn set_failure(&mut self, failure: &Failure) {
+        self.verdict = CheckVerdict::Fail;
+        self.property = Some(failure.property.clone());
+        self.clause = Some(failure.wide_clause().to_owned());
+        self.record.failure = Some(failure.clone());
+    }
+}
+
+#[doc(hidden)]
+impl CheckReport {
     /// Whether clients can see a failure that the facts of programs have shown.
-    #[doc(hidden)]
     #[must_use]
     pub const fn harm(&self) -> Option<&Harm> {
         self.record.harm.as_ref()
     }
 
     /// The message with which a node has ended, if that is the failure.
-    #[doc(hidden)]
     #[must_use]
     pub fn cause(&self) -> Option<&str> {
         self.record.failure.as_ref()?.cause()
     }
 
     /// The stack, the symptoms or the test that tell the failure from others with its clause.
-    #[doc(hidden)]
     #[must_use]
     pub fn detail(&self) -> Option<&str> {
         self.record.failure.as_ref()?.detail()
     }
 
     /// The service whose process has failed, if the target has several.
-    #[doc(hidden)]
     #[must_use]
     pub fn service(&self) -> Option<&str> {
         self.record.failure.as_ref()?.service()
     }
 
     /// The replication group that has broken a rule of the reference model.
-    #[doc(hidden)]
     #[must_use]
     pub fn group(&self) -> Option<&str> {
         self.record.failure.as_ref()?.group()
     }
 
     /// The failures and the episodes of its search.
-    #[doc(hidden)]
     #[must_use]
     pub const fn statistics(&self) -> &SearchStatistics {
         &self.record.statistics
     }
 
     /// Takes the reports on the later failures of a search that went on. Also returns the number of all its cases.
-    #[doc(hidden)]
     pub fn take_further_reports(&mut self) -> (Vec<CheckReport>, u64) {
         (
             std::mem::take(&mut self.record.further),
             self.record.sums.as_deref().unwrap_or(&self.tally).cases,
         )
-    }
-
-    pub(crate) fn set_failure(&mut self, failure: &Failure) {
-        self.verdict = CheckVerdict::Fail;
-        self.property = Some(failure.property.clone());
-        self.clause = Some(failure.wide_clause().to_owned());
-        self.record.failure = Some(failure.clone());
     }
 }

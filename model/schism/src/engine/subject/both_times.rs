@@ -116,7 +116,6 @@ impl RunnerChoice {
 }
 
 /// The functions with which a simulated kernel watches a trial, and explains one that went wrong.
-#[doc(hidden)]
 #[derive(Clone, Copy)]
 pub struct Diagnosis {
     /// Calls a function twice, and describes the first difference between its machines.
@@ -130,7 +129,6 @@ pub struct Diagnosis {
 }
 
 /// The limit for each run of a trial.
-#[doc(hidden)]
 #[derive(Clone)]
 pub struct TrialLimit {
     /// For all programs together.
@@ -174,7 +172,6 @@ impl Programs {
 }
 
 /// The facts that decide the kind of time of a check. Earlier fields take precedence.
-#[doc(hidden)]
 #[derive(Clone, Copy, Default)]
 pub struct TimeRequest<'a> {
     /// The choice of the user.
@@ -443,7 +440,6 @@ impl Subject<AnyNode> {
     ///
     /// # Errors
     /// That run has failed, now or earlier. Choosing the time again then avoids virtual time.
-    #[doc(hidden)]
     pub fn finish_trial(&self, settings: &Settings) -> Result<(), Error> {
         let choice = self.runner_choice().filter(|_| self.time() == TimeKind::Virtual);
         let Some(choice) = choice.filter(|_| !settings.stop.is_requested()) else { return Ok(()) };
@@ -521,10 +517,8 @@ impl Subject<AnyNode> {
 const NODES_MAX: u32 = 250;
 
 /// The start of the reason why a run has no verdict, if its programs did not form a cluster.
-#[doc(hidden)]
 pub const FAILED_SET_UP: &str = "the set-up failed: ";
 /// A sentence in that reason, if the programs ran and answered. Real processes would only repeat their answers.
-#[doc(hidden)]
 pub const REFUSED_SET_UP: &str = "The nodes kept refusing that request";
 
 /// The first line of a reason, and the second one if the first announces it.

@@ -101,21 +101,6 @@ impl Capabilities {
         Capabilities { can_apply, ..self }
     }
 
-    /// Declares the kind of cases to generate. It does not follow from the cost of a run, because a seed must
-    /// give the same case on every machine.
-    #[doc(hidden)]
-    #[must_use]
-    pub const fn with_case_style(self, case_style: CaseStyle) -> Capabilities {
-        Capabilities { case_style, ..self }
-    }
-
-    /// Declares that the nodes have real files, whose pages can reach the disk in any order.
-    #[doc(hidden)]
-    #[must_use]
-    pub const fn with_files(self) -> Capabilities {
-        Capabilities { has_files: true, ..self }
-    }
-
     /// Whether this kind of fault is possible.
     #[must_use]
     pub const fn fault(&self, kind: FaultKind) -> FaultSupport {
@@ -152,6 +137,22 @@ impl Capabilities {
     /// The kind of time in which figures were measured, for reports.
     pub(crate) const fn time_word(&self) -> &'static str {
         if self.is_real_time { "real" } else { "virtual" }
+    }
+}
+
+#[doc(hidden)]
+impl Capabilities {
+    /// Declares the kind of cases to generate. It does not follow from the cost of a run, because a seed must
+    /// give the same case on every machine.
+    #[must_use]
+    pub const fn with_case_style(self, case_style: CaseStyle) -> Capabilities {
+        Capabilities { case_style, ..self }
+    }
+
+    /// Declares that the nodes have real files, whose pages can reach the disk in any order.
+    #[must_use]
+    pub const fn with_files(self) -> Capabilities {
+        Capabilities { has_files: true, ..self }
     }
 }
 

@@ -34,7 +34,6 @@ impl Subject<AnyNode> {
     ///
     /// # Errors
     /// The nodes do not run on the simulated kernel.
-    #[doc(hidden)]
     pub fn capture(&self, schedule: &Schedule<AnyOp>) -> Result<Capture, Error> {
         if !self.capabilities().controls_events() {
             return Err(Error::new("programs can be debugged only with `--time virtual`"));

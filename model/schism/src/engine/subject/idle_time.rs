@@ -95,7 +95,6 @@ impl<N: Node> Subject<N> {
     ///
     /// # Errors
     /// The text is no schedule.
-    #[doc(hidden)]
     pub fn schedule_of(&self, saved: &SavedFailure) -> Result<Schedule<Op<N>>, Error> {
         let schedule = self.parse(&saved.text)?;
         let is_replayed = saved.failure.is_none() && !schedule.has_expectations();

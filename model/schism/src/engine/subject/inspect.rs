@@ -13,7 +13,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// Knows the real files behind the programs of a check.
-#[doc(hidden)]
 pub trait Sources: Send + Sync {
     /// The files that the runs so far have needed.
     fn list(&self, is_virtual: bool) -> SourceFiles;
@@ -34,7 +33,6 @@ pub trait Sources: Send + Sync {
 }
 
 /// The real files behind the programs of a check. All paths are absolute.
-#[doc(hidden)]
 #[derive(Clone, Default, Debug)]
 pub struct SourceFiles {
     /// The user's files, links and folders, which commands find from the target file or the current folder.
@@ -72,7 +70,6 @@ impl Subject<AnyNode> {
     ///
     /// # Errors
     /// The runs do not repeat, a node is unknown, a folder cannot be written, or the command cannot run.
-    #[doc(hidden)]
     pub fn inspect(
         &self,
         schedule: &Schedule<AnyOp>,
@@ -91,7 +88,6 @@ impl Subject<AnyNode> {
     }
 
     /// `None` unless the nodes are programs.
-    #[doc(hidden)]
     #[must_use]
     pub fn sources(&self) -> Option<&dyn Sources> {
         self.programs.as_ref()?.sources.as_deref()
@@ -105,7 +101,6 @@ impl Subject<AnyNode> {
 
 impl<N: schism_core::node::Node> Subject<N> {
     /// Does nothing unless the nodes are programs.
-    #[doc(hidden)]
     pub fn set_sources(&mut self, sources: impl Sources + 'static) {
         if let Some(programs) = &mut self.programs {
             Arc::make_mut(programs).sources = Some(Arc::new(sources));

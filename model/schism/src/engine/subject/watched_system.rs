@@ -9,7 +9,6 @@ use schism_search::generate::whole_system::SystemParts;
 use std::mem::discriminant;
 
 /// Tells a search about the programs of a target file, and lets it see which code they run.
-#[doc(hidden)]
 pub trait Watcher: Send + Sync {
     /// The facts that the target file states.
     fn traits(&self) -> ProgramTraits;
@@ -43,7 +42,6 @@ pub trait Watcher: Send + Sync {
 }
 
 /// The facts about a system that shape its cases.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct ProgramTraits {
     /// The largest size of a value; `None` if a trial is to find it.
@@ -63,7 +61,6 @@ pub struct ProgramTraits {
 }
 
 /// The program whose code is watched.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct WatchedCode {
     /// `None` for an interpreter.
