@@ -15,7 +15,7 @@ jobs:
     # On two slow cores, `.ci/run` has taken 75 minutes.
     timeout-minutes: 120
     container:
-      # The tests expect the servers of Debian 12, and .ci/api the rustdoc of this version.
+      # The tests expect the servers of Debian 12.
       image: rust:1.100-bookworm
       # They create network namespaces and trace processes.
       options: --init --privileged --shm-size 2g
