@@ -28,6 +28,6 @@ pub use link::{
     Arrival, Message, arrival, ip_packets, packet, refusal, reset_instead, tcp_segment,
 };
 pub use machine::{Launch, NODES_MAX, NodeMachine, Program, Timer};
-pub use output::{is_logging, log};
+pub use output::{is_logging, log, log_own};
 pub use scanner::OutputScanner;
 pub use schism_linux_types::{fact_of_object, without_colours};

@@ -7,6 +7,7 @@ use crate::facts::{FACTS_VARIABLE, FactFile};
 use crate::host_faults::HostFaults;
 use crate::link::{self, Message, Peers};
 use crate::output::log;
+use crate::output::log_own;
 use crate::scanner::OutputScanner;
 use crate::sightings::note_sightings;
 use crate::wake_up::WakeUp;
@@ -20,6 +21,7 @@ use schism_linux_kernel::{
     Survivors,
 };
 use schism_linux_types::{address_of, without_colours};
+use schism_recording::own_note::OwnNote;
 use schism_recording::trace::Panic;
 use schism_reference::fact::ReportedFact;
 use std::collections::BTreeMap;
@@ -524,7 +526,7 @@ Output::Facts(bytes) => {
                     Some(message) => self.give_up(&format!(
                         "failed right after it asked for {feature}, which is not simulated ({message})"
                     )),
-                    None => log(&format!("WARN not simulated: {feature}")),
+                    None => log_own(OwnNote::Kernel, &format!("not simulated: {feature}")),
                 },
                 output => {
                     program.handle_output(output, io).unwrap_or_else(|why| self.give_up(&why));

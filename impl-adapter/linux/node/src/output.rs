@@ -1,6 +1,7 @@
 //! Passes the lines that a program prints to the report.
 
 use schism_linux_types::without_colours;
+use schism_recording::own_note::OwnNote;
 
 /// Whether this run records the output of its nodes, as that of a report does.
 #[must_use]
@@ -27,5 +28,14 @@ pub fn log(line: &str) {
         Some("DEBUG") => tracing::debug!(target: "output", "{text}"),
         Some("TRACE") => tracing::trace!(target: "output", "{text}"),
         _ => tracing::info!(target: "output", "{text}"),
+    }
+}
+
+/// Adds a line of Schism to the log of the current node.
+pub fn log_own(note: OwnNote, text: &str) {
+    match note {
+        OwnNote::Kernel => tracing::warn!(target: OwnNote::Kernel.target(), "{text}"),
+        OwnNote::WakeUp => tracing::info!(target: OwnNote::WakeUp.target(), "{text}"),
+        OwnNote::Stall => tracing::warn!(target: OwnNote::Stall.target(), "{text}"),
     }
 }

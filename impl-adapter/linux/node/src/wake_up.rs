@@ -1,9 +1,11 @@
 //! Keeps the threads of a machine from running while its inputs pile up.
 
 use crate::output::log;
+use crate::output::log_own;
 use schism::{Io, Node};
 use schism_base::kernel_version::KernelBehaviour;
 use schism_linux_kernel::{Input, Nanoseconds};
+use schism_recording::own_note::OwnNote;
 
 /// The resolution of the simulator's timers.
 const MICROSECOND: Nanoseconds = 1_000;
@@ -51,7 +53,7 @@ impl WakeUp {
         if due.is_none()
             && let inputs @ 2.. = std::mem::take(&mut self.inputs)
         {
-            log(&format!("INFO wakes up with {inputs} inputs ready at once"));
+            log_own(OwnNote::WakeUp, &format!("wakes up with {inputs} inputs ready at once"));
         }
         due
     }

@@ -18,6 +18,7 @@ mod last_activity;
 pub mod missed_claim;
 pub mod observation;
 pub mod output_times;
+pub mod own_note;
 mod redaction;
 pub mod scrape;
 pub mod sighting;

@@ -50,7 +50,6 @@ pub use gaps::gap_notes;
 pub use layout::{join_lines, labelled, line_start, printable, wrap as wrapped};
 pub use schism_core::quote::shell as shell_quoted;
 pub use suggested_command::SuggestedCommand;
-pub use summary::misses_condition;
 pub use summary::{SPLIT_ADVICE, code_facts, top_notes};
 pub use summary::{expectation_entries, pass_entries, summary_entries};
 pub use summary::{

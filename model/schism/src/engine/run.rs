@@ -343,10 +343,13 @@ fn finish_without_failure(
     if tally.paths.is_none() && !tally.stopped {
         skip_late_faults(engine, tally);
     }
+    let is_full = engine.settings.is_full(tally.cases);
+    let misses_condition =
+        is_full && tally.paths.is_none() && tally.never_reached().next().is_some();
     checked.vacuous = match &tally.paths {
         // On these paths the model chooses the faults, not the claim.
         Some(paths) => [tally.account().escape_gaps(), paths.vacuous()].concat(),
-        None => tally.vacuous(claim, engine.settings.is_full(tally.cases)),
+        None => tally.vacuous(claim, is_full),
     };
     let cut_short = "a known failure has ended each case, and may hide other failures";
     checked.vacuous.extend(hunt.is_cut_short().then(|| cut_short.to_owned()));
@@ -357,7 +360,7 @@ fn finish_without_failure(
     }
     checked.verdict = match (checked.vacuous.is_empty(), tally.undecided()) {
         _ if stopped => CheckVerdict::Unknown,
-        (false, _) if explain::misses_condition(&checked.vacuous) => CheckVerdict::Fail,
+        (false, _) if misses_condition => CheckVerdict::Fail,
         (true, 0) => CheckVerdict::Pass,
         _ => CheckVerdict::Unknown,
     };
@@ -371,7 +374,13 @@ fn finish_without_failure(
         add_sabotage(engine, checked, seed, tally);
     }
     warning_files::save_warnings(engine, tally.account_mut());
-    checked.set_report(explain::pass_entries(&engine.subject.name, tally, claim, &checked.vacuous));
+    checked.set_report(explain::pass_entries(
+        &engine.subject.name,
+        tally,
+        claim,
+        &checked.vacuous,
+        misses_condition,
+    ));
     show_undecided_case(&engine.subject, &engine.settings, checked, tally);
     if checked.verdict == CheckVerdict::Pass {
         let longer = match engine.settings.invocation.command {

@@ -456,7 +456,8 @@ impl Program<Server> for Jobs {
             }
             Output::Stalled(stall) => {
                 let stalled = self.code.describe_stall(*stall);
-                log(&format!("WARN thread {} stalls {}", stalled.thread, stalled.position));
+                let note = format!("thread {} stalls {}", stalled.thread, stalled.position);
+                schism_linux_node::log_own(schism_recording::own_note::OwnNote::Stall, &note);
                 io.host.event.stall_events.push(StallEvent::Began(stalled));
             }
             Output::Resumed(overtakers) => {

@@ -8,12 +8,11 @@ use super::describe::format_count;
 use super::entries::Priority;
 use super::failure_context::FailureContext;
 use super::full_run::EventPrinter;
-use super::log_line::{
-    is_own_note, is_own_warning, is_stall_note, is_warning, pattern, shorten_line,
-};
+use super::log_line::{is_warning, pattern, shorten_line};
 use schism_core::node::Node;
 use schism_history::id::NodeId;
 use schism_history::time::Time;
+use schism_recording::own_note::OwnNote;
 use schism_recording::trace::{EventKind, EventRecord, Trace};
 use std::collections::BTreeSet;
 
@@ -29,8 +28,10 @@ pub struct Comparison {
 /// The pattern of a log line or a file operation, and its node.
 fn pattern_of(record: &EventRecord, has_real_files: bool) -> Option<(NodeId, String)> {
     let text = match &record.kind {
-        EventKind::Log { level: "WARN", text, .. } if is_stall_note(text) => return None,
-        EventKind::Log { level, text, .. } if !is_own_warning(level, text) => line_pattern(text),
+        EventKind::Log { text, .. } => match OwnNote::of(&record.kind) {
+            Some(OwnNote::Kernel | OwnNote::Stall) => return None,
+            Some(OwnNote::WakeUp) | None => line_pattern(text),
+        },
         EventKind::FileOperation(text) => pattern(text),
         EventKind::Wrote(file, _) if !has_real_files => pattern(&format!("writes {file}")),
         EventKind::Synced(file) if !has_real_files => pattern(&format!("syncs {file}")),
@@ -149,7 +150,7 @@ impl Comparison {
 /// A line that a program has printed says more than a file operation, and that more than a note of Schism.
 fn priority_of(record: &EventRecord) -> Priority {
     match &record.kind {
-        EventKind::Log { text, .. } if is_own_note(text) => Priority::Routine,
+        kind if OwnNote::of(kind) == Some(OwnNote::WakeUp) => Priority::Routine,
         EventKind::Log { .. } => Priority::Decisive,
         _ => Priority::Relevant,
     }

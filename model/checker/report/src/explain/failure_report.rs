@@ -13,7 +13,6 @@ use super::late_messages::LateMessage;
 use super::layout::{
     WIDTH, fold, fold_at, label_lines, labelled, limit_lines, truncate, wrap_whole,
 };
-use super::log_line::is_own_warning;
 use super::sequence::{Sequence, describe_inner_requests};
 use super::symptoms::Symptoms;
 use super::topic::ReportTopic;
@@ -25,6 +24,7 @@ use schism_core::schedule::{Action, Anchor, Schedule, Step, When};
 use schism_history::id::NodeId;
 use schism_history::verdict::Violation;
 use schism_recording::observation::observe;
+use schism_recording::own_note::OwnNote;
 use schism_recording::trace::{EventKind, StepRecord, TEST_PROPERTY, Trace};
 use schism_search::counterexample::FailureRate;
 use schism_search::counterexample::{Cost, Counterexample, DecisiveMoment};
@@ -289,7 +289,7 @@ pub(crate) fn log_lines<N: Node>(context: &FailureContext<'_, N>) -> Vec<String>
         else {
             continue;
         };
-        if involved.contains(&node) && !is_own_warning(level, text) {
+        if involved.contains(&node) && OwnNote::of(&record.kind) != Some(OwnNote::Kernel) {
             let priority = match *level {
                 _ if at_fault == Some((node, record.at.time)) => LogPriority::FailingEvent,
                 "ERROR" | "WARN" => LogPriority::Warning,

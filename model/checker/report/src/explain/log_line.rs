@@ -36,22 +36,6 @@ pub(super) fn is_access_line(line: &str) -> bool {
     line.contains(" HTTP/1.")
 }
 
-/// Whether a line is a warning of the simulated kernel about itself. It stays in the log, but is no evidence.
-pub(super) fn is_own_warning(level: &str, line: &str) -> bool {
-    const STARTS: [&str; 2] = ["not simulated: ", "the reboot has removed temporary files"];
-    level == "WARN" && STARTS.iter().any(|start| line.starts_with(start))
-}
-
-/// Whether a line is the note that the simulated kernel logs when a program wakes up late.
-pub(super) fn is_own_note(line: &str) -> bool {
-    line.contains("wakes up with ") && line.ends_with(" inputs ready at once")
-}
-
-/// Whether a line is the note that the simulator logs for each thread delay that a step causes.
-pub(super) fn is_stall_note(line: &str) -> bool {
-    line.starts_with("thread ") && line.contains("` stalls ")
-}
-
 /// A text without its numbers, be they decimal or hexadecimal.
 pub(crate) fn pattern(text: &str) -> String {
     let is_number = |word: &str| {

@@ -6,15 +6,14 @@
 
 use super::failure_context::FailureContext;
 use super::layout::{printable, truncate, width};
-use super::log_line::{
-    is_access_line, is_own_note, is_own_warning, is_stall_note, is_warning, pattern, shorten_line,
-};
+use super::log_line::{is_access_line, is_warning, pattern, shorten_line};
 use super::timeline::{RowKind, RowShape, TimelineRow};
 use schism_core::node::Node;
 use schism_core::schedule::Action;
 use schism_history::history::{Moment, Outcome};
 use schism_history::id::NodeId;
 use schism_history::time::Time;
+use schism_recording::own_note::OwnNote;
 use schism_recording::trace::{EventKind, EventRecord, LossCause, MessageLabel};
 use schism_recording::traffic::{LONG_ID_MIN, words};
 use std::cmp::Reverse;
@@ -37,6 +36,8 @@ pub(crate) struct Activity {
     /// The receiver of a message and its fate; `None` for a line.
     pub receiver: Option<(NodeId, Fate)>,
     text: String,
+    /// Whether Schism has logged it, and not the program.
+    is_own_note: bool,
     /// The number of messages or lines for which it stands.
     count: usize,
     /// Whether it is one of the first warnings that follow a fault.
@@ -77,7 +78,7 @@ impl Activity {
 
     /// Whether it is a line that a program has printed.
     pub(crate) fn is_program_output(&self) -> bool {
-        self.receiver.is_none() && !is_own_note(&self.text)
+        self.receiver.is_none() && !self.is_own_note
     }
 
     /// The whole text, in the notation of the log and in at most `limit` columns.
@@ -207,7 +208,9 @@ fn mark_reactions<N: Node>(context: &FailureContext<'_, N>, mut candidates: Vec<
 fn is_reaction(events: &[EventRecord], faults: &[Moment]) -> bool {
     let Some(line) = events.last() else { return false };
     let EventKind::Log { level, text, .. } = &line.kind else { return false };
-    if !is_warning(level, text) || is_own_note(text) || is_stall_note(text) {
+    if !is_warning(level, text)
+        || matches!(OwnNote::of(&line.kind), Some(OwnNote::WakeUp | OwnNote::Stall))
+    {
         return false;
     }
     let Some(fault) = faults.iter().filter(|fault| **fault <= line.at).max() else { return false };
@@ -360,6 +363,7 @@ impl RecordedRun<'_> {
                 (!is_accused, Reverse(matches(shown)), !is_lost, *earlier, Reverse(shown.index));
             *earlier += 1;
             let activity = Activity {
+                is_own_note: false,
                 node: shown.from,
                 receiver: Some((shown.to, shown.fate)),
                 text: printable(&shown.label.text),
@@ -393,7 +397,9 @@ impl RecordedRun<'_> {
                 continue;
             };
             let text = shorten_line(level, line);
-            let says_nothing = text.is_empty() || is_quoted(record) || is_own_warning(level, line);
+            let note = OwnNote::of(&record.kind);
+            let says_nothing =
+                text.is_empty() || is_quoted(record) || note == Some(OwnNote::Kernel);
             if !self.is_before_failure(record.at) || says_nothing {
                 continue;
             }
@@ -410,6 +416,7 @@ impl RecordedRun<'_> {
                 node,
                 receiver: None,
                 text,
+                is_own_note: note == Some(OwnNote::WakeUp),
                 count: 1,
                 is_reaction: false,
                 has_named_value: false,

@@ -15,7 +15,7 @@ use super::entries::Priority;
 use super::failure_context::FailureContext;
 use super::full_run::node_name;
 use super::layout::{printable, truncate};
-use super::log_line::{is_access_line, is_own_warning, is_warning};
+use super::log_line::{is_access_line, is_warning};
 use super::select_events::select_events;
 use super::timeline::{RowPriority, RowShape};
 use schism_core::fault::Fault;
@@ -24,6 +24,7 @@ use schism_core::schedule::Action;
 use schism_history::history::Moment;
 use schism_history::id::NodeId;
 use schism_history::time::Time;
+use schism_recording::own_note::OwnNote;
 use schism_recording::trace::{ASSERTION_PROPERTY, EventKind, EventRecord, TEST_PROPERTY};
 use schism_recording::traffic::{CONNECT, Call, LONG_ID_MIN, Leg, words};
 use selection::Selection;
@@ -296,7 +297,9 @@ impl Builder<'_> {
         {
             match kind {
                 EventKind::Down(_) => ended = Some((node, *at)),
-                EventKind::Log { level, text, .. } if !is_own_warning(level, text) => {
+                EventKind::Log { level, text, .. }
+                    if OwnNote::of(kind) != Some(OwnNote::Kernel) =>
+                {
                     let is_error = is_warning(level, text)
                         || ["Error", "Exception"].iter().any(|it| text.contains(it));
                     let end = ended.take_if(|end| is_error && end.0 == node).map(|end| end.1);

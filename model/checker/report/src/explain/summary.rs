@@ -18,7 +18,7 @@ use schism_recording::fact_reader::UNUSED_EXACT;
 use schism_recording::trace::LossCause;
 use schism_reference::Clause;
 use schism_reference::internal::Needs;
-use schism_search::counterexample::{NEVER_REACHED, PathStats, Tally};
+use schism_search::counterexample::{PathStats, Tally};
 use std::time::Duration;
 
 /// Formats what was tried: cases, situations that they reached, and faults that took effect.
@@ -26,15 +26,22 @@ use std::time::Duration;
 /// holds the reasons why the pass shows nothing, if there are any.
 #[must_use]
 pub fn pass_report(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String]) -> String {
-    pass_entries(name, tally, claim, vacuous).to_string()
+    pass_entries(name, tally, claim, vacuous, tally.never_reached().next().is_some()).to_string()
 }
 
-/// The entries of [`pass_report`].
+/// The entries of [`pass_report`]. `misses_condition` says whether a condition that the user required is among the
+/// reasons. That fails a check; the other reasons only leave it without a verdict.
 #[must_use]
-pub fn pass_entries(name: &str, tally: &Tally, claim: &Nemesis, vacuous: &[String]) -> Report {
+pub fn pass_entries(
+    name: &str,
+    tally: &Tally,
+    claim: &Nemesis,
+    vacuous: &[String],
+    misses_condition: bool,
+) -> Report {
     let verdict = match (tally.stopped, vacuous.is_empty()) {
         (true, _) => "STOPPED, unknown",
-        (false, false) if misses_condition(vacuous) => "VACUOUS",
+        (false, false) if misses_condition => "VACUOUS",
         (false, false) => "INCONCLUSIVE",
         (false, true) if tally.undecided() > 0 => "UNKNOWN",
         (false, true) => "passed",
@@ -248,12 +255,6 @@ fn add_gaps(
 fn reached_conditions(tally: &Tally) -> Vec<String> {
     let reached = tally.reached.iter().filter(|(_, cases)| *cases > 0);
     reached.map(|(name, cases)| format!("{name} {}", format_number(*cases))).collect()
-}
-
-/// Whether one of the reasons is a condition that the user required. That fails a check; the other
-/// reasons only leave it without a verdict.
-pub fn misses_condition(vacuous: &[String]) -> bool {
-    vacuous.iter().any(|reason| reason.starts_with(NEVER_REACHED))
 }
 
 /// Formats a passed test in a few lines: what was tried, what was not, and which sabotage went

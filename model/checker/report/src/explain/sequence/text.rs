@@ -3,7 +3,6 @@
 use super::{Row, RowKind, Sequence};
 use crate::explain::entries::{self, Entry, Report};
 use crate::explain::layout::{WIDTH, truncate, width, wrap, wrap_whole};
-use crate::explain::log_line::is_own_note;
 use crate::explain::topic::ReportTopic;
 
 /// The width of the times with their margins.
@@ -37,7 +36,7 @@ impl Sequence {
                 let [time, lanes] = std::mem::replace(&mut start, [String::new(), idle.clone()]);
                 format!("{time:>10}  {lanes}  {text}")
             });
-            let quotes_program = row.kind == RowKind::Log && !is_own_note(&row.text);
+            let quotes_program = row.kind == RowKind::Log;
             entries::Row { quotes_program, ..entries::Row::new(row.priority, lines.collect()) }
         });
         report.add_entry(Entry::new(ReportTopic::Diagram, headings).with_rows(rows));
