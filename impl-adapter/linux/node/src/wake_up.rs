@@ -1,6 +1,5 @@
 //! Keeps the threads of a machine from running while its inputs pile up.
 
-use crate::output::log;
 use crate::output::log_own;
 use schism::{Io, Node};
 use schism_base::kernel_version::KernelBehaviour;

@@ -23,7 +23,7 @@ use schism_linux_kernel::{
     Boot, Command, Ending, ErrorExit, FileEffect, Input, Job, JobExit, JobId, JobKind, Machine,
     Output, Packet, ProcessRole, Step, Stream,
 };
-use schism_linux_node::{Defect, Launch, NodeMachine, Program, Timer, log, refusal};
+use schism_linux_node::{Defect, Launch, NodeMachine, Program, Timer, refusal};
 use schism_linux_types::{FOLDER, JobRoot};
 use schism_reference::fact::ReportedFact;
 use schism_search::any_node::AnySpec;
