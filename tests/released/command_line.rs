@@ -1,8 +1,7 @@
-//! The JSON keys and stored files of `schism`, and a program that uses `schism-commands`.
+//! The JSON keys and stored files of `schism`.
 
-use super::store::{boot, broken, correct};
 use super::{copy_stored, stored};
-use schism_commands::{Cli, Streams, cli};
+use schism_commands::{Cli, Streams};
 use serde_json::Value;
 
 /// Runs a command line, and returns its exit code, output and errors. `FILES` stands for the folder
@@ -88,30 +87,4 @@ fn stored_failures_of_maelstrom_nodes_are_replayed() {
 fn a_missing_key_is_noticed() {
     let pattern = serde_json::json!({"rows": [{"name": "<string>"}]});
     assert_matches(&serde_json::json!({"rows": [{"title": "a"}]}), &pattern, "");
-}
-
-#[test]
-fn a_program_builds_its_own_command_line() {
-    let cli = cli()
-        .target("plain", boot)
-        .check("store", "syncs its writes", correct())
-        .mutant("no-sync", "never syncs", &["linearizable"], 2, broken())
-        .alias("old", "mutant:no-sync")
-        .scenario("store", "late", "nodes 1 quiet\n@1s expect ready is 2 within 1s\n")
-        .demo("store", "no-sync")
-        .canary("no-sync")
-        .missing("large", "build it with a feature")
-        .command("count", "counts its arguments", |words, _| words.len() as u8);
-    for (line, expected) in [
-        ("list plain", 0),
-        ("check store --cases 500 --seed 1 --no-save", 0),
-        ("check old --seed 1 --no-save", 1),
-        ("check scenario:late --no-save", 1),
-        ("check large", 2),
-        ("count a b c d", 5),
-    ] {
-        let (code, out, err) = run(&cli, line);
-        assert_eq!(code, expected, "{line}:\n{out}{err}");
-    }
-    assert_eq!(cli.main_with(&["ours", "list"], &mut Vec::new(), &mut Vec::new()), 0);
 }

@@ -67,15 +67,6 @@ fn target_files_are_read() {
 mod type_checked {
     use super::*;
 
-    fn command_line(system: System) -> std::process::ExitCode {
-        let check: Check<Process> = system.check(|_| Vec::new());
-        check.clone().cases(1).run();
-        schism_commands::cli()
-            .system("ours", "our servers", check.clone())
-            .target_files(move |_: &Path| Ok(check.clone()))
-            .main()
-    }
-
     struct Server(SocketAddr);
 
     impl Service for Server {

@@ -75,11 +75,9 @@ fn schedules_lose_no_word() {
 
 #[test]
 fn a_node_program_gets_the_options_of_a_saved_failure() {
-    let cli = cli().node_program_with_options("maelstrom:lin-kv", "nodes", |command, options| {
-        match command {
-            [] => Ok(correct()),
-            _ => Err(Error::new(format!("{command:?} {options:?}"))),
-        }
+    let cli = cli().node_program("maelstrom:lin-kv", "nodes", |command, options| match command {
+        [] => Ok(correct()),
+        _ => Err(Error::new(format!("{command:?} {options:?}"))),
     });
     let (_, _, err) =
         run(&cli, "replay FILES/22b530b/saved/maelstrom-lin-kv/54ea4dc2.schedule -- a");

@@ -7,7 +7,7 @@ use schism_programs::maelstrom::Target;
 pub(crate) fn register(cli: Cli) -> Cli {
     Target::all(save_history).into_iter().fold(cli, |cli, Target { name, description, check }| {
         let description = format!("nodes that speak the Maelstrom protocol: {description}");
-        cli.node_program_with_options(&format!("maelstrom:{name}"), &description, check)
+        cli.node_program(&format!("maelstrom:{name}"), &description, check)
     })
 }
 

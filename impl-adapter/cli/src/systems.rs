@@ -73,7 +73,7 @@ static FILES: [(&str, &str); 49] = [
 pub fn register(cli: Cli) -> Cli {
     let check_of =
         |system: System| system.check_of_file((save_history, save_history, save_history));
-    let cli = cli.any_target_files(move |path| {
+    let cli = cli.target_files(move |path| {
         let system = System::read_with_rights(path, &FILES)?;
         let target = FileTarget::new(check_of(system.clone()));
         Ok(target.with_fallback(move |time| system.fall_back(time).map(check_of)))

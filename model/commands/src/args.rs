@@ -156,15 +156,10 @@ impl Usage {
 /// appear in the help and in completions.
 pub(crate) fn command(name: &str, subcommands: &[Subcommand]) -> clap::Command {
     let own = help::group_options(Arguments::command().bin_name(name.to_owned()));
-    let own = own.disable_help_subcommand(subcommands.iter().any(|added| added.name == "help"));
     let all = subcommands.iter().fold(own, |command, added| {
         let listed =
             added.options.map_or_else(|| clap::Command::new(added.name), |options| options());
-        let listed = listed.name(added.name).about(added.description).long_about(None);
-        match command.find_subcommand(added.name) {
-            Some(_) => command.mut_subcommand(added.name, |_| listed),
-            None => command.subcommand(listed),
-        }
+        command.subcommand(listed.name(added.name).about(added.description).long_about(None))
     });
     help::group_commands(all)
 }
@@ -237,11 +232,9 @@ fn unused_options(command: &Command) -> (String, &'static str) {
     }
 }
 
-/// Whether this is the name of a built-in command that no program can replace. Programs may have had the
-/// other names before they were built in.
+/// Whether this is the name of a built-in command.
 pub(crate) fn is_reserved(name: &str) -> bool {
-    let is_replaceable = ["init", "show", "report", "inspect", "completions"].contains(&name);
-    !is_replaceable && Arguments::command().find_subcommand(name).is_some()
+    name == "help" || Arguments::command().find_subcommand(name).is_some()
 }
 
 #[derive(clap::Args, Debug)]

@@ -159,7 +159,7 @@ pub struct Cli {
 pub struct FileTarget(Box<dyn FnOnce(String) -> Entry>);
 
 impl FileTarget {
-    /// Wraps a check for [`Cli::any_target_files`].
+    /// Wraps a check for [`Cli::target_files`].
     pub fn new<N: Node>(check: Check<N>) -> FileTarget {
         FileTarget(Box::new(|name| Entry::new(name, "a target file", None, check)))
     }
@@ -183,16 +183,8 @@ impl Cli {
         self
     }
 
-    /// Adds a system whose nodes are processes of this machine. `list systems` shows it.
-    pub fn system<N: Node>(self, name: &str, description: &str, check: Check<N>) -> Cli {
-        let mut cli = self.check(name, description, check);
-        if let Some(entry) = cli.entries.last_mut() {
-            entry.is_system = true;
-        }
-        cli
-    }
-
-    /// Like [`Cli::system`], but the description and the check are created only when a command needs them.
+    /// Adds a system whose nodes are processes of this machine. `list systems` shows it. The description and the
+    /// check are created only when a command needs them.
     pub fn lazy_system(
         mut self,
         name: &'static str,
@@ -208,33 +200,23 @@ impl Cli {
     /// Adds a system whose nodes are started by a command that the user writes after `--`, as in
     /// `check maelstrom:lin-kv -- ./my-node`. `check` gets the words of this command, or none if only the
     /// description of the target is needed.
-    pub fn node_program<N: Node>(
-        self,
-        name: &str,
-        description: &str,
-        check: impl Fn(&[String]) -> Check<N> + Send + Sync + 'static,
-    ) -> Cli {
-        self.node_program_with_options(name, description, move |command, options| match options {
-            [] => Ok(check(command)),
-            [(option, _), ..] => Err(Error::new(format!("it has no option --{option}"))),
-        })
-    }
-
-    /// Like [`Cli::node_program`], for a system that takes the options of Maelstrom. `check` also gets
-    /// their names and values, such as `("rate", "100")`, and must refuse those that it cannot honour.
+    ///
+    /// `check` also gets the names and values of Maelstrom's options,
+    /// such as `("rate", "100")`, and must refuse those that it cannot honour.
     ///
     /// # Panics
     /// `check` fails without a command and options.
-    pub fn node_program_with_options<N: Node>(
+    pub fn node_program<N: Node>(
         self,
         name: &str,
         description: &str,
         check: impl Fn(&[String], &[(&str, &str)]) -> Result<Check<N>, Error> + Send + Sync + 'static,
     ) -> Cli {
         let listed = check(&[], &[]).unwrap_or_else(|error| panic!("{name}: {error}"));
-        let mut cli = self.system(name, description, listed);
+        let mut cli = self.check(name, description, listed);
         let (name, description) = (name.to_owned(), description.to_owned());
         if let Some(entry) = cli.entries.last_mut() {
+            entry.is_system = true;
             entry.with_command = Some(Box::new(move |nodes| {
                 let mut check = check(&nodes.command, &nodes.options())?;
                 nodes.repeat_in_reports(check.settings());
@@ -246,15 +228,7 @@ impl Cli {
 
     /// Sets the function that reads a check from a target file. The commands call it for names that
     /// end with `.toml`.
-    pub fn target_files<N: Node>(
-        self,
-        read: impl Fn(&Path) -> Result<Check<N>, Error> + Send + Sync + 'static,
-    ) -> Cli {
-        self.any_target_files(move |path| read(path).map(FileTarget::new))
-    }
-
-    /// Like [`Cli::target_files`], if the type of the check depends on the file.
-    pub fn any_target_files(
+    pub fn target_files(
         mut self,
         read: impl Fn(&Path) -> Result<FileTarget, Error> + Send + Sync + 'static,
     ) -> Cli {
@@ -340,8 +314,7 @@ impl Cli {
 
     /// Adds a command to the built-in ones. `description` describes it in the help. `run` gets the
     /// arguments, starting with the command's full name, and returns the exit code. It has to
-    /// handle `--help` itself. It can replace `init`, `show`, `report`, `inspect`, `completions`
-    /// and `help`.
+    /// handle `--help` itself.
     ///
     /// # Panics
     /// Another command has this name.

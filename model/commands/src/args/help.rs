@@ -78,9 +78,7 @@ pub(super) fn group_commands(program: Command) -> Command {
         (command.get_name().to_owned(), about.unwrap_or_default())
     };
     let mut left: Vec<(String, String)> = program.get_subcommands().map(describe).collect();
-    if !program.is_disable_help_subcommand_set() {
-        left.push(("help".to_owned(), "Print all options of a command".to_owned()));
-    }
+    left.push(("help".to_owned(), "Print all options of a command".to_owned()));
     let width = left.iter().map(|(name, _)| name.chars().count()).max().unwrap_or(0);
     let line = |(name, about): (String, String)| format!("\n  {name:width$}  {about}");
     let mut groups = Vec::new();
@@ -105,10 +103,6 @@ pub(super) fn abridge_options(program: Command) -> Command {
                 let options =
                     command.get_arguments().filter(|it| it.get_help_heading() == Some(heading));
                 lines.extend(name_options(heading, options.filter_map(Arg::get_long)));
-            }
-            // A program may have replaced the command by its own.
-            if lines.len() == 1 {
-                return command;
             }
             let hide = |option: Arg| match option.get_help_heading() {
                 Some(_) => option.hide(true),
@@ -171,15 +165,13 @@ pub(crate) fn completions(
         ("init", "kind", &kinds),
     ];
     for (command, id, values) in values {
-        if cli.subcommands.iter().all(|added| added.name != command) {
-            let values = PossibleValuesParser::new(values.iter().copied());
-            program = program.mut_subcommand(command, |command| {
-                command.mut_args(|argument| match argument.get_id() == id {
-                    true => argument.value_parser(values.clone()),
-                    false => argument,
-                })
-            });
-        }
+        let values = PossibleValuesParser::new(values.iter().copied());
+        program = program.mut_subcommand(command, |command| {
+            command.mut_args(|argument| match argument.get_id() == id {
+                true => argument.value_parser(values.clone()),
+                false => argument,
+            })
+        });
     }
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut program, name, &mut script);

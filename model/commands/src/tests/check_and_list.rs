@@ -280,13 +280,28 @@ fn a_program_can_add_its_own_commands() {
     let (code, help) = run(&["--help"]);
     assert!(code == 0 && help.contains("\n  greet        Say hello\n"), "{help}");
     assert_eq!(run(&["list"]).0, 0);
-    let own_report = command().command("report", "Mine", |_, _| 9);
-    assert_eq!(super::run_of(&own_report, &["report"], "").code, 9);
-    assert!(super::run_of(&own_report, &["help"], "").out.contains("\n  report       Mine\n"));
     assert_eq!(run(&["help", "greet"]), (7, "schism greet|--help\n".to_owned()));
-    // The other built-in commands cannot be replaced.
+    // Built-in commands cannot be replaced.
     let taken = std::panic::catch_unwind(|| with().command("greet", "", |_, _| 0));
     assert!(taken.is_err());
     let taken = std::panic::catch_unwind(|| with().command("check", "", |_, _| 0));
     assert!(taken.is_err());
+}
+
+#[test]
+fn a_flag_that_does_not_apply_gets_a_warning() {
+    let steps = "nodes 1 quiet\n@20ms c0 -> n1 put k1 1\n@40ms c0 -> n1 get k1\n";
+    let cli = command().scenario("store", "write", steps);
+    for (line, warning) in [
+        ("check scenario:write --no-save --nodes 5", "--nodes has no effect on a scenario"),
+        ("check scenario:write --no-save --keep-going", "--keep-going has no effect on a scenario"),
+        ("check store --no-save --nemesis nothing --faults 2", "--faults has no effect without"),
+        (
+            "matrix store --only crashes --cases 3 --tolerance 5%",
+            "--tolerance has no effect without",
+        ),
+    ] {
+        let ran = super::run_of(&cli, &Vec::from_iter(line.split(' ')), "");
+        assert!(ran.err.contains(&format!("warning: {warning}")), "{line}: {}", ran.err);
+    }
 }
