@@ -200,7 +200,7 @@ fn check_directly(
                 (HistoryVerdict::Unknown, Some("the set or counter was never read".to_owned()));
         }
         Finding::Unknown(why) => {
-            (result.verdict, result.reason.why) = (HistoryVerdict::Unknown, Some(why))
+            (result.verdict, result.reason.why) = (HistoryVerdict::Unknown, Some(why));
         }
         Finding::Violated(anomaly) => {
             result.verdict =

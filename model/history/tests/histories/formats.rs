@@ -233,7 +233,7 @@ fn nothing_in_place_of_a_number_or_an_incomplete_final_read_is_no_pass() {
 
 /// The line and the operation of each row of a table, or the error.
 fn rows(bytes: &[u8]) -> Result<Vec<String>, String> {
-    let source = Source::new(bytes, "f").expect("memory can be read").in_pieces_of(9);
+    let source = Source::new(bytes, "f").map_err(|error| error.to_string())?.in_pieces_of(9);
     let recorded = formats::read(source, &Options::default()).map_err(|error| error.to_string())?;
     let operations = recorded.lines.iter().zip(&recorded.history.operations);
     Ok(operations.map(|(line, operation)| format!("{line} {}", operation.op)).collect())
