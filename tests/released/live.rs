@@ -1,10 +1,9 @@
 //! Programs that use the crate `schism-live`.
 
 use super::stored_texts;
-use schism::check::Check;
 use schism::seed::Ratio;
 use schism::{NodeId, Seed};
-use schism_live::processes::{Process, System};
+use schism_live::processes::System;
 use schism_live::resilience::{
     Operation, Policy, SERVER, Service, TestedClient, WriteResult, client_trials, table, trials,
 };
