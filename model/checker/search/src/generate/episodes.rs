@@ -74,6 +74,25 @@ pub struct Walk<'a, Op> {
     start: Time,
     now: Time,
     open: Vec<Outage>,
+    timeout: Duration,
+    tick: Duration,
+    /// Whether each fault counts against a limit.
+    is_bounded: bool,
+    /// The number of cases before this one.
+    age: u64,
+    stage: Stage,
+    /// The numbers of faults and requests before the walk.
+    earlier: Sizes,
+    /// See the fields of [`Case`].
+    episodes: Vec<&'static str>,
+    sightings: Vec<Sighting>,
+    nodes: NodeGuess,
+    choice: FaultChoice,
+    workload: Workload<Op>,
+}
+
+/// What a walk assumes about the nodes at its current time.
+struct NodeGuess {
     /// The nodes that are no members, if all steps have their effects.
     outside: Vec<NodeId>,
     /// The node that most faults hit.
@@ -82,13 +101,21 @@ pub struct Walk<'a, Op> {
     hub: Option<NodeId>,
     /// Whether the centre has started again since the cluster last depended on it.
     has_recovered: bool,
+    /// The node that the latest fault has hit.
+    last_hit: Option<NodeId>,
+}
+
+/// The faults from which a walk draws.
+struct FaultChoice {
     kinds: Vec<FaultKind>,
     /// The feature with which a walk of a narrowed fault model begins.
     main_feature: Option<Feature>,
     /// The feature that the outage which is being drawn must have.
     wanted: Option<Feature>,
-    timeout: Duration,
-    tick: Duration,
+}
+
+/// The requests that a walk may send, and what it has written.
+struct Workload<Op> {
     /// The number of keys, of requests in a burst, and of bytes for padded values that are left.
     keys: u64,
     volume: u64,
@@ -102,18 +129,6 @@ pub struct Walk<'a, Op> {
     deletes: Vec<Op>,
     /// The sixths of the writes that go to the node with the main role.
     aimed_sixths: u64,
-    /// Whether each fault counts against a limit.
-    is_bounded: bool,
-    /// The number of cases before this one.
-    age: u64,
-    stage: Stage,
-    /// The numbers of faults and requests before the walk.
-    earlier: Sizes,
-    /// The node that the latest fault has hit.
-    last_hit: Option<NodeId>,
-    /// See the fields of [`Case`].
-    episodes: Vec<&'static str>,
-    sightings: Vec<Sighting>,
 }
 
 /// Draws a number with the same chance for each order of magnitude, and keeps two of its digits.
@@ -156,35 +171,41 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             start: scales.start,
             now: scales.start,
             open: Vec::new(),
-            outside: (members + 1..=shape.nodes)
-                .map(NodeId)
-                .chain(shape.claim.actions.outsiders.iter().copied())
-                .collect(),
-            centre: random_node(shape.nodes, &mut draws),
-            hub: None,
-            has_recovered: false,
-            kinds: draw_kinds(shape, scales.is_cheap, &mut draws),
             timeout,
-            main_feature: None,
-            wanted: None,
             tick: scales.tick,
-            keys: spread(&mut draws, 3, KEYS_MAX),
-            volume: if draws.chance(1, 2) && scales.limits.operations.is_none() {
-                spread(&mut draws, 8, BURST_MAX.min(16 * age))
-            } else {
-                0
+            nodes: NodeGuess {
+                outside: (members + 1..=shape.nodes)
+                    .map(NodeId)
+                    .chain(shape.claim.actions.outsiders.iter().copied())
+                    .collect(),
+                centre: random_node(shape.nodes, &mut draws),
+                hub: None,
+                has_recovered: false,
+                last_hit: None,
             },
-            bytes_left: if is_padded { 2 * u64::from(Fault::VALUE_SIZE_MAX) } else { 0 },
-            has_own_keys: !scales.focus.overlaps_requests,
-            unique: 0,
-            last_read: None,
-            deletes: Vec::new(),
-            aimed_sixths: if scales.is_cheap { draws.between(2, 5) } else { 0 },
+            choice: FaultChoice {
+                kinds: draw_kinds(shape, scales.is_cheap, &mut draws),
+                main_feature: None,
+                wanted: None,
+            },
+            workload: Workload {
+                keys: spread(&mut draws, 3, KEYS_MAX),
+                volume: if draws.chance(1, 2) && scales.limits.operations.is_none() {
+                    spread(&mut draws, 8, BURST_MAX.min(16 * age))
+                } else {
+                    0
+                },
+                bytes_left: if is_padded { 2 * u64::from(Fault::VALUE_SIZE_MAX) } else { 0 },
+                has_own_keys: !scales.focus.overlaps_requests,
+                unique: 0,
+                last_read: None,
+                deletes: Vec::new(),
+                aimed_sixths: if scales.is_cheap { draws.between(2, 5) } else { 0 },
+            },
             is_bounded: scales.limits.faults.is_some(),
             age,
             stage: Stage::Early,
             earlier: Sizes::default(),
-            last_hit: None,
             episodes: Vec::new(),
             sightings: Vec::new(),
             draws,
@@ -199,9 +220,11 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     pub fn with_main_feature(mut self, main_feature: Option<Feature>) -> Walk<'a, Op> {
         if let Some(main) = &main_feature {
             self.note("narrowed fault model");
-            self.kinds = features(self.shape).iter().chain([main]).map(Feature::kind).collect();
+            self.choice.kinds =
+                features(self.shape).iter().chain([main]).map(Feature::kind).collect();
         }
-        Walk { main_feature, ..self }
+        self.choice.main_feature = main_feature;
+        self
     }
 
     /// Records that the case has an episode.
@@ -221,12 +244,12 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     ) where
         Op: 's,
     {
-        (self.centre, self.start, self.now, self.unique) = (node, at, at, unique);
+        (self.nodes.centre, self.start, self.now, self.workload.unique) = (node, at, at, unique);
         let mut is_padded = false;
         self.earlier = Sizes::of(steps.clone());
         for (step, &StepRecord { node, took_effect, .. }) in steps {
             if let Action::Request { op, .. } = &step.action {
-                self.deletes.extend((self.source.operations.delete_of)(op));
+                self.workload.deletes.extend((self.source.operations.delete_of)(op));
             }
             let Action::Fault(fault) = &step.action else { continue };
             if let Fault::PadValues { bytes } = fault {
@@ -236,7 +259,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             if took_effect {
                 self.track_members(fault, node);
             }
-            let end = end_of(fault, node.unwrap_or(self.centre).into());
+            let end = end_of(fault, node.unwrap_or(self.nodes.centre).into());
             if let Some(end) = end.filter(|end| self.is_possible_end(end)) {
                 let is_down = matches!(end, Fault::Restart { .. } | Fault::Resume { .. });
                 self.open.push(Outage { since: at, is_down, ends: vec![end], lasting: Vec::new() });
@@ -249,8 +272,8 @@ impl<'a, Op: Clone> Walk<'a, Op> {
 
     /// Writes a whole case of programs that a search watches. `hub` is the node that seems to lead.
     pub fn walk_from_start(&mut self, header: &Schedule<Op>, hub: Option<NodeId>) {
-        self.hub = hub;
-        self.centre = hub.filter(|_| self.draws.chance(1, 3)).unwrap_or(self.centre);
+        self.nodes.hub = hub;
+        self.nodes.centre = hub.filter(|_| self.draws.chance(1, 3)).unwrap_or(self.nodes.centre);
         if self.stage == Stage::Formation {
             return self.disturb_formation();
         }
@@ -300,7 +323,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         self.note(name);
         self.shorten_timeout();
         write(self);
-        self.witness(self.now, self.centre);
+        self.witness(self.now, self.nodes.centre);
         true
     }
 
@@ -313,7 +336,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
 
     /// Begins the main feature, or an opening's share of all features. The rarest kinds come first.
     fn begin_opening(&mut self) {
-        let mut share = Vec::from_iter(self.main_feature.clone());
+        let mut share = Vec::from_iter(self.choice.main_feature.clone());
         if let Stage::Opening(turn) = self.stage {
             let mut all = features(self.shape);
             all.sort_by_key(|it| weight_of(it.kind(), self.scales.is_cheap));
@@ -321,9 +344,9 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         }
         for feature in share {
             self.note("opening");
-            let kind = self.wanted.insert(feature).kind();
+            let kind = self.choice.wanted.insert(feature).kind();
             self.begin_kind(kind);
-            self.wanted = None;
+            self.choice.wanted = None;
             let length = self.draw_delay();
             self.now = self.witnesses(self.now + self.tick, length).max(self.now + length);
         }
@@ -341,7 +364,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
 
     /// These requests succeed, so they are evidence and leave data to lose.
     fn begin_traffic(&mut self) {
-        self.witness(self.now, self.centre);
+        self.witness(self.now, self.nodes.centre);
         let length = self.draw_short(self.timeout / 20).max(self.tick * 30);
         self.let_time_pass(length);
     }
@@ -361,7 +384,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     fn walk(&mut self, changes: u64) {
         (0..changes).for_each(|_| self.change());
         self.end_one_by_one();
-        if self.has_recovered && !self.is_bounded && self.draws.chance(1, 3) {
+        if self.nodes.has_recovered && !self.is_bounded && self.draws.chance(1, 3) {
             self.depend_on_centre();
             self.end_one_by_one();
         }
@@ -370,7 +393,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         // Nodes need time to catch up, and a later case may hit them meanwhile.
         let length = self.draw_long() / 2;
         self.let_time_pass(length);
-        self.witness(self.now, self.centre);
+        self.witness(self.now, self.nodes.centre);
     }
 
     /// Ends all outages, and adds an ending for the centre.
@@ -378,7 +401,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         self.note(ending.name());
         self.end_all();
         let pace = self.scales.pace();
-        for step in ending.moves(self.shape, self.centre, pace) {
+        for step in ending.moves(self.shape, self.nodes.centre, pace) {
             match step {
                 Move::Wait(time) => self.now = self.now + time,
                 Move::Fault(fault) => self.add_fault(self.now, fault),
@@ -389,7 +412,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
                 }
             }
         }
-        self.has_recovered = false;
+        self.nodes.has_recovered = false;
     }
 
     /// Begins one outage in a healthy cluster, or several that build on each other.
@@ -469,7 +492,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             aim_at_groups(&mut steps[first_new..], self.shape, aim, &mut self.draws);
         }
         let mut case = Case {
-            unique: Some(self.unique),
+            unique: Some(self.workload.unique),
             sightings: self.sightings,
             ..Case::new(schedule, "requests alone")
         };

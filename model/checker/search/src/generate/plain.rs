@@ -47,11 +47,6 @@ pub struct Plain<'a, Op> {
     steps: Vec<Step<Op>>,
     /// When the next step happens.
     when: When,
-    /// The subsets that this case has drawn.
-    kinds: Vec<FaultKind>,
-    victims: Vec<NodeId>,
-    servers: Vec<NodeId>,
-    commands: Vec<String>,
     keys: u64,
     clients: u64,
     /// The weights of a new write, of any operation of the workload, and of the read and the delete of an earlier write.
@@ -67,6 +62,15 @@ pub struct Plain<'a, Op> {
     /// The writes so far, each with its client and its node.
     writes: Vec<(ClientId, NodeId, Op)>,
     unique: u64,
+    subsets: Subsets,
+}
+
+/// The subsets that a case has drawn.
+struct Subsets {
+    kinds: Vec<FaultKind>,
+    victims: Vec<NodeId>,
+    servers: Vec<NodeId>,
+    commands: Vec<String>,
 }
 
 /// Draws a subset that is not empty, and mostly small.
@@ -100,10 +104,12 @@ impl<'a, Op: Clone> Plain<'a, Op> {
             parts,
             steps: Vec::new(),
             when: When::At(scales.start),
-            kinds: subset(&usable_kinds(shape), &mut draws),
-            victims: subset(&nodes, &mut draws),
-            servers: subset(&nodes, &mut draws),
-            commands: subset(&commands, &mut draws),
+            subsets: Subsets {
+                kinds: subset(&usable_kinds(shape), &mut draws),
+                victims: subset(&nodes, &mut draws),
+                servers: subset(&nodes, &mut draws),
+                commands: subset(&commands, &mut draws),
+            },
             keys: spread(&mut draws, 1, KEYS_MAX),
             clients: spread(&mut draws, 1, shape.clients.into()),
             operation_weights: [1, 0, 0, 0].map(|least| least + draws.below(3).pow(2)),
@@ -129,7 +135,7 @@ impl<'a, Op: Clone> Plain<'a, Op> {
         }
         let fault_sixteenths = self.draws.between(1, 8);
         let mut faults_left = *self.shape.faults.end();
-        let mut affected = self.victims[0];
+        let mut affected = self.subsets.victims[0];
         // These requests succeed, so they are evidence and leave data to lose.
         self.send_series();
         for _ in 0..spread(&mut self.draws, 3, TURNS_MAX) {
@@ -189,7 +195,7 @@ impl<'a, Op: Clone> Plain<'a, Op> {
     fn draw_request(&mut self) -> (ClientId, NodeId, Op) {
         let set = self.source.operations;
         let client = ClientId(self.draws.below(self.clients) as u32);
-        let node = self.draws.pick(&self.servers).copied().unwrap_or(NodeId(1));
+        let node = self.draws.pick(&self.subsets.servers).copied().unwrap_or(NodeId(1));
         let form = self.draws.weighted(&self.operation_weights);
         let age = spread(&mut self.draws, 1, self.writes.len() as u64) as usize;
         if let Some((writer, server, write)) =
@@ -230,7 +236,7 @@ impl<'a, Op: Clone> Plain<'a, Op> {
     fn send(&mut self, client: ClientId, node: NodeId, op: Op) -> bool {
         if self.parts.is_none_or(|parts| !parts.lacks_client) {
             self.add(Action::Request { client, to: node.into(), op });
-        } else if let Some(command) = self.draws.pick(&self.commands).cloned() {
+        } else if let Some(command) = self.draws.pick(&self.subsets.commands).cloned() {
             self.add_fault(Fault::Run { command, seed: None });
         } else {
             return false;

@@ -31,7 +31,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     /// Decides whether the next disturbance is an action.
     pub(super) fn draws_action(&mut self) -> bool {
         let claim = &self.shape.claim;
-        if self.wanted.is_some() {
+        if self.choice.wanted.is_some() {
             return self.can_act() && claim.claimed_actions().any(|it| self.is_wanted(it));
         }
         let actions = claim.claimed_actions().count();
@@ -40,7 +40,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     }
 
     fn is_wanted(&self, action: &ActionTraits) -> bool {
-        self.wanted.as_ref().is_none_or(|it| it.word() == word_of_action(&action.name))
+        self.choice.wanted.as_ref().is_none_or(|it| it.word() == word_of_action(&action.name))
     }
 
     /// Follows which nodes are no members, if all steps have their effects.
@@ -51,8 +51,8 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         let node = if let Target::Node(node) = target { Some(*node) } else { node };
         let action = self.shape.claim.action(name).filter(|action| action.change.is_some());
         if let Some((node, action)) = node.zip(action) {
-            self.outside.retain(|other| *other != node);
-            self.outside.extend((action.leaves() && fault.kind().is_some()).then_some(node));
+            self.nodes.outside.retain(|other| *other != node);
+            self.nodes.outside.extend((action.leaves() && fault.kind().is_some()).then_some(node));
         }
     }
 
@@ -64,7 +64,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
 
     /// Lets the nodes beyond the first members join at the start of some cases, so that faults meet a larger cluster.
     pub(super) fn sometimes_grow(&mut self) {
-        for node in self.outside.clone() {
+        for node in self.nodes.outside.clone() {
             if let Some(join) =
                 self.draw_join().filter(|_| !self.is_bounded && self.draws.chance(1, 2))
             {
@@ -122,8 +122,8 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         let actions: Vec<&ActionTraits> = self.shape.claim.claimed_actions().collect();
         let weight = |action: &&ActionTraits| match action.change {
             _ if !self.is_wanted(action) => 0,
-            _ if action.joins() => 6 * u64::from(!self.outside.is_empty()),
-            Some(_) if self.shape.nodes as usize > self.outside.len() + 2 => 2,
+            _ if action.joins() => 6 * u64::from(!self.nodes.outside.is_empty()),
+            Some(_) if self.shape.nodes as usize > self.nodes.outside.len() + 2 => 2,
             _ => 1,
         };
         let weights: Vec<u64> = actions.iter().map(weight).collect();
@@ -163,10 +163,11 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         }
         let mut nodes = shuffled_nodes(self.shape.nodes, &mut self.draws);
         nodes.retain(|node| {
-            self.outside.contains(node) == action.joins()
+            self.nodes.outside.contains(node) == action.joins()
                 && (action.nodes.is_empty() || action.nodes.contains(node))
         });
-        let centre = Some(self.centre).filter(|it| nodes.contains(it) && self.draws.chance(2, 3));
+        let centre =
+            Some(self.nodes.centre).filter(|it| nodes.contains(it) && self.draws.chance(2, 3));
         centre.or(nodes.first().copied()).map(Target::Node)
     }
 
@@ -212,7 +213,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     fn unseat_leader_around(&mut self, node: NodeId) -> Time {
         let (start, failover) = (self.now, self.scales.election.unwrap_or(self.timeout) * 2 / 3);
         let mut others = shuffled_nodes(self.shape.nodes, &mut self.draws);
-        others.retain(|other| *other != node && !self.outside.contains(other));
+        others.retain(|other| *other != node && !self.nodes.outside.contains(other));
         others.truncate(PEERS_MAX);
         let at = start + self.tick + self.draw_within(failover * 3 / 2);
         let cut_at = start + self.draw_within(failover / 2);
@@ -221,7 +222,8 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         self.now = cut_at + lasts + whole_micros(failover * 2);
         if self.draws.chance(2, 3) {
             // The old leader gets a write that only it has, and its links first. So it leads again, with its old state.
-            let first = self.hub.filter(|hub| others.contains(hub)).or(others.first().copied());
+            let first =
+                self.nodes.hub.filter(|hub| others.contains(hub)).or(others.first().copied());
             let rest: Vec<NodeId> =
                 others.iter().copied().filter(|it| Some(*it) != first).collect();
             self.separate(&rest, cut_at, self.now.since(cut_at));
@@ -247,7 +249,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
 
     fn write_to_leader(&mut self, at: Time) {
         let (write, _) = self.draw_write();
-        let mut step = self.request(When::At(at), self.centre, write);
+        let mut step = self.request(When::At(at), self.nodes.centre, write);
         if let (Action::Request { to, .. }, Some(role)) =
             (&mut step.action, self.scales.focus.main_role)
         {

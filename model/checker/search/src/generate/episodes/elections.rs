@@ -68,9 +68,9 @@ impl<Op: Clone> Walk<'_, Op> {
         let Some(leader) = self.elected_role() else { return };
         // The leader that is away may accept this write, and lose it later.
         let (stranded, _) = self.draw_write();
-        let mut chain = vec![self.request(When::At(self.now), self.centre, stranded)];
+        let mut chain = vec![self.request(When::At(self.now), self.nodes.centre, stranded)];
         let (key, delay) = (self.draw_key(), self.draw_reign(self.tick * 60));
-        let mut write = self.witness_steps(key, 1, self.centre);
+        let mut write = self.witness_steps(key, 1, self.nodes.centre);
         write[0].when = When::On(Anchor::Elected(None), delay);
         if let Action::Request { to, .. } = &mut write[0].action {
             *to = leader;

@@ -39,14 +39,14 @@ impl<Op: Clone> Walk<'_, Op> {
     /// majority with all nodes that have missed it. With `loses_data`, it does not merely go down.
     pub(super) fn hand_over_after(&mut self, loses_data: bool) {
         use FaultKind::{Crashes, DiskErrors, PowerLoss, Slowness};
-        let (shape, centre) = (self.shape, self.centre);
+        let (shape, centre) = (self.shape, self.nodes.centre);
         let absences = self.absences();
         let Some(&away) = self.draws.pick(&absences) else { return };
         let down = self.draw_claimed(&[PowerLoss, PowerLoss, Crashes]).filter(|_| !loses_data);
         self.end_all();
         let mut current = shuffled_nodes(shape.nodes, &mut self.draws);
         current.retain(|node| *node != centre);
-        if let Some(index) = current.iter().position(|node| Some(*node) == self.hub) {
+        if let Some(index) = current.iter().position(|node| Some(*node) == self.nodes.hub) {
             current.swap(0, if self.draws.chance(2, 3) { index } else { 0 });
         }
         let lagging = current.split_off(shape.nodes as usize / 2);
@@ -62,7 +62,7 @@ impl<Op: Clone> Walk<'_, Op> {
             let by = if self.draws.chance(1, 2) { by } else { self.draw_delay() };
             let what = DiskFault::Slow { by, lasts: by };
             self.begin(vec![Fault::Disk { node: centre.into(), what }]);
-        } else if self.kinds.contains(&DiskErrors) {
+        } else if self.choice.kinds.contains(&DiskErrors) {
             let faults = self.draw_faults(DiskErrors, centre);
             self.begin(faults);
         }
@@ -98,7 +98,7 @@ impl<Op: Clone> Walk<'_, Op> {
         self.now = self.now + self.timeout * if loses_data { 12 } else { 5 } / 2;
         self.witness(self.now, lagging[0]);
         self.now = self.now + self.tick * 100;
-        self.has_recovered = false;
+        self.nodes.has_recovered = false;
     }
 }
 

@@ -49,7 +49,7 @@ impl<Op: Clone> Walk<'_, Op> {
         }
         let lasts = self.now.since(begins) + self.tick * 50 + by * 10;
         let mut nodes = shuffled_nodes(self.shape.nodes, &mut self.draws);
-        nodes.sort_by_key(|node| *node != self.centre);
+        nodes.sort_by_key(|node| *node != self.nodes.centre);
         for node in nodes.into_iter().take(1 + READERS_MAX) {
             self.add_fault(begins, Fault::WakeLate { node: node.into(), by, lasts });
         }
@@ -60,8 +60,9 @@ impl<Op: Clone> Walk<'_, Op> {
         let has_one_key = self.draws.chance(1, 4);
         for turn in 0..self.shape.clients.min(WRITERS_MAX) {
             let (write, read) = self.draw_write_of(if has_one_key { 1 } else { self.rare_key() });
-            let mut chain = vec![self.request(When::At(at), self.centre, write)];
-            chain.extend(read.map(|read| self.request(AT_ACKNOWLEDGEMENT, self.centre, read)));
+            let mut chain = vec![self.request(When::At(at), self.nodes.centre, write)];
+            chain
+                .extend(read.map(|read| self.request(AT_ACKNOWLEDGEMENT, self.nodes.centre, read)));
             for step in &mut chain {
                 if let Action::Request { client, .. } = &mut step.action
                     && self.scales.focus.routing != Routing::OwnNode
@@ -85,13 +86,13 @@ impl<Op: Clone> Walk<'_, Op> {
         let losses = self.claimed_losses(kind.caller.is_none());
         let Some(&loss) = losses.get(tries as usize % losses.len().max(1)) else { return };
         let caller = kind.caller.map_or(Caller::Clients, |node| Caller::Node(node.into()));
-        let (server, request) = (Some(self.centre.into()), kind.request.clone());
+        let (server, request) = (Some(self.nodes.centre.into()), kind.request.clone());
         let what = Interception::new(1, server, caller, request, loss);
         self.add_fault(self.now, Fault::Intercept(Box::new(what)));
         if loss == ReplyLoss::Crash {
             // The caller's next attempts should find the server again.
             self.now = self.now + self.draw_short(self.timeout / 50);
-            self.add_fault(self.now, Fault::Restart { node: self.centre.into() });
+            self.add_fault(self.now, Fault::Restart { node: self.nodes.centre.into() });
         }
     }
 }

@@ -78,7 +78,7 @@ impl<Op: Clone> Walk<'_, Op> {
         // An ending waits for several failovers, and the heartbeats of programs make that costly.
         let is_costly = self.scales.election.is_some() && !self.scales.is_cheap;
         if limits.faults.is_none() && self.draws.chance(1, if is_costly { 12 } else { 3 }) {
-            let possible = Ending::possible(self.shape, self.centre);
+            let possible = Ending::possible(self.shape, self.nodes.centre);
             self.draws.pick(&possible).into_iter().for_each(|ending| self.add_ending(*ending));
         }
         if let Some(range) = &limits.operations {
@@ -91,12 +91,12 @@ impl<Op: Clone> Walk<'_, Op> {
     /// Adds steps to a header within the ranges of the shape, or near them if it allows long schedules.
     pub(crate) fn fill_shape(mut self, mut header: Schedule<Op>, seed: Seed) -> Case<Op> {
         let (source, shape, scales) = (self.source, self.shape, self.scales);
-        (self.has_own_keys, self.is_bounded) = (false, !shape.long || !scales.is_cheap);
+        (self.workload.has_own_keys, self.is_bounded) = (false, !shape.long || !scales.is_cheap);
         let has_bursts = scales.is_cheap && self.draws.chance(1, 2);
-        self.volume = if has_bursts { spread(&mut self.draws, 4, BURST_MAX) } else { 0 };
+        self.workload.volume = if has_bursts { spread(&mut self.draws, 4, BURST_MAX) } else { 0 };
         let [faults, mut operations] = [&shape.faults, &shape.operations]
             .map(|range| self.draws.between((*range.start()).into(), (*range.end()).into()));
-        let faults = if self.kinds.is_empty() { 0 } else { faults };
+        let faults = if self.choice.kinds.is_empty() { 0 } else { faults };
         if source.is_measured && scales.is_cheap {
             self.walk_under_even_load(faults, seed.fork_by_hash("load"));
         } else if faults > 0 && self.stage == Stage::Formation {
@@ -109,7 +109,7 @@ impl<Op: Clone> Walk<'_, Op> {
             self.now = self.now + scales.election.unwrap_or(self.timeout / 2);
             self.note("torn catch-up");
             (0..self.draws.between(1, 3)).for_each(|_| {
-                self.centre = random_node(shape.nodes, &mut self.draws);
+                self.nodes.centre = random_node(shape.nodes, &mut self.draws);
                 self.tear_catch_up();
             });
         } else if faults > 0 && self.can_succeed() && self.draws.chance(1, 4) {
@@ -152,7 +152,8 @@ impl<Op: Clone> Walk<'_, Op> {
         self.end_all();
         self.fit_requests(0, 0);
         self.chains.retain(|(at, _)| *at < end);
-        (self.draws, self.now, self.unique, self.aimed_sixths) = (draws, end, 0, aimed_sixths);
+        (self.draws, self.now, self.workload.unique, self.workload.aimed_sixths) =
+            (draws, end, 0, aimed_sixths);
         self.fit_requests(operations, operations);
     }
 

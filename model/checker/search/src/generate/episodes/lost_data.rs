@@ -18,7 +18,7 @@ impl<Op: Clone> Walk<'_, Op> {
     fn removal(&self) -> Option<Fault> {
         let own = self.shape.claim.disturbances().iter().find(|own| own.name == REMOVE_MEMBER)?;
         hits_any_node(self.shape, FaultKind::Disturbances).then(|| Fault::Disturb {
-            node: self.centre.into(),
+            node: self.nodes.centre.into(),
             name: own.name.clone(),
             argument: *own.arguments.start(),
             lasts: None,
@@ -46,8 +46,8 @@ impl<Op: Clone> Walk<'_, Op> {
     pub(super) fn begin_loss(&mut self) {
         let mut losses: Vec<Fault> = self.removal().into_iter().collect();
         if hits_any_node(self.shape, FaultKind::Damage) {
-            let mut damage = self.draw_faults(FaultKind::Damage, self.centre).remove(0);
-            damage.targets_mut().into_iter().for_each(|target| *target = self.centre.into());
+            let mut damage = self.draw_faults(FaultKind::Damage, self.nodes.centre).remove(0);
+            damage.targets_mut().into_iter().for_each(|target| *target = self.nodes.centre.into());
             losses.push(damage);
         }
         let Some(loss) = self.draws.pick(&losses).cloned() else { return };
@@ -89,7 +89,7 @@ impl<Op: Clone> Walk<'_, Op> {
 
     fn take_centre_down(&mut self) {
         if let Some(kind) = self.draw_claimed(&RESTARTS) {
-            self.begin(vec![outage(kind, self.centre.into())]);
+            self.begin(vec![outage(kind, self.nodes.centre.into())]);
             if kind == FaultKind::Stops {
                 // The node may write more files until it has ended.
                 self.now = self.now + self.timeout;

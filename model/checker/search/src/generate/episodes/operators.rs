@@ -38,12 +38,12 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     }
 
     fn has_main_action_that(&self, fits: fn(&ActionTraits) -> bool) -> bool {
-        let Some(main) = &self.main_feature else { return false };
+        let Some(main) = &self.choice.main_feature else { return false };
         self.actions_that(fits).iter().any(|it| word_of_action(&it.name) == main.word())
     }
 
     pub(super) fn maintenance_weight(&self) -> u64 {
-        match self.main_feature {
+        match self.choice.main_feature {
             None => 4,
             Some(_) if self.has_main_action_that(is_routine) => 20,
             Some(_) => 0,
@@ -55,17 +55,18 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     pub(super) fn maintain(&mut self) {
         use FaultKind::{Crashes, Partitions, Stops};
         let election = self.election_time();
-        if self.outside.contains(&self.centre) {
-            self.centre = self.draw_peers(self.centre).pop().unwrap_or(self.centre);
+        if self.nodes.outside.contains(&self.nodes.centre) {
+            self.nodes.centre =
+                self.draw_peers(self.nodes.centre).pop().unwrap_or(self.nodes.centre);
         }
-        let mut nodes = self.draw_peers(self.centre);
+        let mut nodes = self.draw_peers(self.nodes.centre);
         let absence = self.draw_claimed(&[Partitions, Crashes, Stops]);
         let absence = absence.filter(|_| nodes.len() > 1 && self.draws.chance(2, 5));
         if let Some(kind) = absence {
-            self.begin(vec![outage(kind, self.centre.into())]);
+            self.begin(vec![outage(kind, self.nodes.centre.into())]);
             self.now = self.now + election * 2;
         } else {
-            nodes.insert(0, self.centre);
+            nodes.insert(0, self.nodes.centre);
         }
         self.act_in_rounds(&nodes);
         self.now = self.now + election;
@@ -74,7 +75,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
             nodes.truncate(if self.draws.chance(1, 3) { 1 } else { nodes.len() });
             self.restart_nodes(&nodes);
         } else if absence != Some(Partitions) && self.draws.chance(1, 3) {
-            self.interrupt_catch_up(self.centre);
+            self.interrupt_catch_up(self.nodes.centre);
         }
         self.sometimes_grow();
         self.now = self.now + election * 2;
@@ -110,7 +111,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
 
     pub(super) fn can_join(&self) -> bool {
         !self.is_bounded
-            && !self.outside.is_empty()
+            && !self.nodes.outside.is_empty()
             && !self.actions_that(ActionTraits::joins).is_empty()
     }
 
@@ -119,7 +120,9 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     }
 
     pub(super) fn interrupt_join(&mut self) {
-        let (Some(join), Some(&node)) = (self.draw_join(), self.outside.first()) else { return };
+        let (Some(join), Some(&node)) = (self.draw_join(), self.nodes.outside.first()) else {
+            return;
+        };
         self.act_now(join, node.into());
         self.interrupt_catch_up(node);
         self.now = self.now + self.election_time() * 2;
@@ -182,7 +185,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     /// Cuts the leader off with a minority, and sends it actions. Those that remove members name nodes of the other side,
     /// which could turn the minority into a majority.
     pub(super) fn ask_deposed_leader(&mut self) {
-        let old = self.hub.unwrap_or(self.centre);
+        let old = self.nodes.hub.unwrap_or(self.nodes.centre);
         let mut majority = self.draw_peers(old);
         let (Some(action), Some(&new)) = (self.draw_action_that(|_| true), majority.last()) else {
             return;
@@ -193,7 +196,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
         self.now = self.now + self.draw_within(most);
         let nodes = match action.change {
             None => vec![old; 2],
-            Some(_) if action.joins() => self.outside.clone(),
+            Some(_) if action.joins() => self.nodes.outside.clone(),
             Some(_) => majority,
         };
         for node in nodes.into_iter().take(2) {
@@ -217,8 +220,8 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     pub(super) fn act_carelessly(&mut self) {
         let Some(action) = self.draw_action_that(|it| !it.joins()) else { return };
         let Some(mut node) = self.draw_node_for(action) else { return };
-        let actor = if let Target::Node(node) = node { Some(node) } else { self.hub };
-        let victim = self.draw_peers(actor.unwrap_or(self.centre)).pop();
+        let actor = if let Target::Node(node) = node { Some(node) } else { self.nodes.hub };
+        let victim = self.draw_peers(actor.unwrap_or(self.nodes.centre)).pop();
         let down =
             self.draw_claimed(&[FaultKind::Crashes, FaultKind::PowerLoss, FaultKind::Pauses]);
         match down.zip(victim).filter(|_| !is_routine(action) || self.draws.chance(2, 3)) {
@@ -265,7 +268,7 @@ impl<'a, Op: Clone> Walk<'a, Op> {
     pub(super) fn disturb_formation(&mut self) {
         use FaultKind::{Crashes, Partitions, Pauses, PowerLoss};
         self.note("formation");
-        (self.start, self.now, self.hub) = (Time::ZERO, Time::ZERO, None);
+        (self.start, self.now, self.nodes.hub) = (Time::ZERO, Time::ZERO, None);
         self.add_fault(self.now, Fault::Operator(OperatorStep::Form));
         let most = self.scales.limits.faults.as_ref().unwrap_or(&self.shape.faults).end();
         for _ in 0..spread(&mut self.draws, 1, 4).min((*most).into()) {

@@ -117,14 +117,14 @@ impl<Op: Clone> Walk<'_, Op> {
                 set_duration(fault, time);
             }
         }
-        let mut returned = (!outage.ends.is_empty()).then_some(self.centre);
+        let mut returned = (!outage.ends.is_empty()).then_some(self.nodes.centre);
         for end in outage.ends {
             self.now = self.now + self.tick;
             if let Some(Target::Node(node)) = end.targets().last() {
                 self.read_around_return(*node);
                 returned = Some(*node);
             }
-            self.has_recovered |= end == Fault::Restart { node: self.centre.into() };
+            self.nodes.has_recovered |= end == Fault::Restart { node: self.nodes.centre.into() };
             self.add_fault(self.now, end);
         }
         if let Some(node) = returned {
@@ -134,7 +134,7 @@ impl<Op: Clone> Walk<'_, Op> {
 
     /// Begins an outage of one of the case's kinds.
     pub(crate) fn begin_any(&mut self) {
-        let Some(kind) = self.draws.pick(&self.kinds).copied() else { return };
+        let Some(kind) = self.draws.pick(&self.choice.kinds).copied() else { return };
         if kind == FaultKind::Pauses && self.can_stall() && self.draws.chance(1, 6) {
             self.note("stall");
             return self.stall();
@@ -167,7 +167,7 @@ impl<Op: Clone> Walk<'_, Op> {
             kind == FaultKind::Slowness || is_down && allows_down(self.shape, self.shape.nodes);
         let mut nodes = shuffled_nodes(self.shape.nodes, &mut self.draws);
         match self.draws.weighted(&[6, 3, if may_hit_all { 2 } else { 0 }]) {
-            0 => nodes = vec![self.centre],
+            0 => nodes = vec![self.nodes.centre],
             1 => nodes.truncate(1),
             _ => {}
         }
@@ -210,7 +210,7 @@ impl<Op: Clone> Walk<'_, Op> {
         }
         let open = self.open.len();
         self.sometimes_end_soon(kind);
-        if self.open.len() == open && (hits_role || self.hub == Some(nodes[0])) {
+        if self.open.len() == open && (hits_role || self.nodes.hub == Some(nodes[0])) {
             self.expect_rival(kind, nodes[0]);
         }
     }
@@ -241,7 +241,7 @@ impl<Op: Clone> Walk<'_, Op> {
         let mut outage = self.outage_of(&faults);
         for mut fault in faults {
             if let [Target::Node(node)] = fault.targets()[..] {
-                self.last_hit = Some(*node);
+                self.nodes.last_hit = Some(*node);
             }
             if set_duration(&mut fault, self.timeout) {
                 outage.lasting.push(self.chains.len());
@@ -253,7 +253,7 @@ impl<Op: Clone> Walk<'_, Op> {
 
     /// Takes nodes down as soon as one of them has gone down by the first fault.
     pub(crate) fn begin_together(&mut self, first: Fault, others: Vec<Fault>) {
-        let mut when = When::On(Anchor::Down(self.centre), Duration::ZERO);
+        let mut when = When::On(Anchor::Down(self.nodes.centre), Duration::ZERO);
         self.begin(vec![first]);
         for fault in others {
             self.open.push(self.outage_of(std::slice::from_ref(&fault)));
@@ -309,7 +309,7 @@ impl<Op: Clone> Walk<'_, Op> {
         let role = self.scales.focus.main_role.filter(|_| is_aimed);
         let node = role.map_or(id.into(), |role| Target::Role(role.to_owned()));
         let mut draws = Seed(self.draws.bits()).draws();
-        let wanted = self.wanted.as_ref().filter(|it| it.kind() == kind);
+        let wanted = self.choice.wanted.as_ref().filter(|it| it.kind() == kind);
         let narrow = wanted.map(|it| restrict(self.shape, std::slice::from_ref(it)));
         let mut planner = FaultPlanner::new(narrow.as_ref().unwrap_or(self.shape), &mut draws)
             .limited_to(self.source.can_apply);

@@ -30,7 +30,7 @@ impl<Op: Clone> Walk<'_, Op> {
                 self.write(self.now, writer);
             }
             self.now = self.now + self.draw_within(most);
-            let node = Target::Node(if has_one_victim { self.centre } else { other });
+            let node = Target::Node(if has_one_victim { self.nodes.centre } else { other });
             self.add_fault(self.now, outage(kind, node.clone()));
             self.add_fault(self.now, Fault::Restart { node });
         }
@@ -48,10 +48,11 @@ impl<Op: Clone> Walk<'_, Op> {
     /// among nodes that have missed them, too, or that cannot reach the others.
     pub(super) fn tear_catch_up(&mut self) {
         let mut others = shuffled_nodes(self.shape.nodes, &mut self.draws);
-        others.retain(|node| *node != self.centre);
+        others.retain(|node| *node != self.nodes.centre);
         others.truncate(self.draws.between(1, (self.shape.nodes / 2).into()) as usize);
-        let side: Vec<Target> = others.into_iter().chain([self.centre]).map(Target::Node).collect();
-        let centre = Target::Node(self.centre);
+        let side: Vec<Target> =
+            others.into_iter().chain([self.nodes.centre]).map(Target::Node).collect();
+        let centre = Target::Node(self.nodes.centre);
         let away = if self.draws.chance(2, 3) { vec![centre.clone()] } else { side.clone() };
         self.add_fault(self.now, Fault::Partition { groups: vec![away] });
         self.now = self.now + self.draw_within(self.tick * 40);
@@ -73,7 +74,7 @@ impl<Op: Clone> Walk<'_, Op> {
                 step(When::At(self.now), Fault::Heal),
                 step(at_once, power_loss),
                 step(
-                    When::On(Anchor::Down(self.centre), Duration::ZERO),
+                    When::On(Anchor::Down(self.nodes.centre), Duration::ZERO),
                     Fault::Partition { groups: vec![side] },
                 ),
                 step(at_once, Fault::Restart { node: centre }),
@@ -81,12 +82,12 @@ impl<Op: Clone> Walk<'_, Op> {
         ));
         self.now = self.now + self.timeout / 2;
         self.open.push(self.outage_of(&[
-            Fault::Isolate { node: self.centre.into() },
-            outage(FaultKind::PowerLoss, self.centre.into()),
+            Fault::Isolate { node: self.nodes.centre.into() },
+            outage(FaultKind::PowerLoss, self.nodes.centre.into()),
         ]));
         self.witnesses(self.now, self.timeout);
         self.now = self.now + self.scales.election.unwrap_or(self.timeout) * 2;
-        self.witness(self.now, self.centre);
+        self.witness(self.now, self.nodes.centre);
         self.now = self.now + self.tick * 100;
         self.end_all();
     }

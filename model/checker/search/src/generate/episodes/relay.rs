@@ -15,7 +15,7 @@ const MOMENT: Duration = Duration::from_millis(10);
 
 impl<Op: Clone> Walk<'_, Op> {
     pub(super) fn can_relay(&self) -> bool {
-        self.kinds.contains(&FaultKind::Pauses)
+        self.choice.kinds.contains(&FaultKind::Pauses)
             && hits_any_node(self.shape, FaultKind::Pauses)
             && allows_down(self.shape, 2)
     }

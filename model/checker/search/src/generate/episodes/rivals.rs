@@ -26,13 +26,13 @@ impl<Op: Clone> Walk<'_, Op> {
         may_elect
             && !self.scales.is_cheap
             && !self.is_bounded
-            && self.shape.nodes as usize > self.outside.len() + 2
+            && self.shape.nodes as usize > self.nodes.outside.len() + 2
             && HIDING.iter().any(|kind| hits_any_node(self.shape, *kind))
     }
 
     pub(super) fn raise_rivals(&mut self) {
         self.note("rival leaders");
-        self.replace_leader(self.hub.unwrap_or(self.centre));
+        self.replace_leader(self.nodes.hub.unwrap_or(self.nodes.centre));
     }
 
     /// At the start of a case, the leader is still known. The chance grows with the share of the fault model that can
@@ -41,7 +41,7 @@ impl<Op: Clone> Walk<'_, Op> {
         let hiding = HIDING.iter().filter(|kind| hits_any_node(self.shape, **kind)).count();
         // Without a measured election, the hub may be a fixed primary.
         let rarity = if self.scales.election.is_some() { 1 } else { 2 };
-        let is_due = self.hub.is_some()
+        let is_due = self.nodes.hub.is_some()
             && self.can_raise_rivals()
             && self.draws.chance(hiding as u64, rarity * (features(self.shape).len() as u64 + 2));
         if is_due {
@@ -58,7 +58,7 @@ impl<Op: Clone> Walk<'_, Op> {
     /// Some of the other members, in a random order.
     pub(super) fn draw_peers(&mut self, node: NodeId) -> Vec<NodeId> {
         let mut peers = shuffled_nodes(self.shape.nodes, &mut self.draws);
-        peers.retain(|other| *other != node && !self.outside.contains(other));
+        peers.retain(|other| *other != node && !self.nodes.outside.contains(other));
         peers.truncate(PEERS_MAX);
         peers
     }
@@ -116,7 +116,7 @@ impl<Op: Clone> Walk<'_, Op> {
         } else if links.is_some() {
             self.add_and_wait(Fault::Heal);
         }
-        (self.hub, self.now) = (Some(new), self.now + election);
+        (self.nodes.hub, self.now) = (Some(new), self.now + election);
     }
 
     /// Mostly lets a follower wait for its leader with a request. One that is paused meanwhile finds its timers expired.
@@ -216,10 +216,10 @@ impl<Op: Clone> Walk<'_, Op> {
     /// Continues a run in which the centre still leads beside a newer leader. Its outages end one after the other, so
     /// that it works on the read before it has heard from all nodes.
     pub(crate) fn meet_rivals(&mut self, new: NodeId) {
-        self.hub = Some(new);
-        self.challenge(self.now + self.tick, self.centre, new);
+        self.nodes.hub = Some(new);
+        self.challenge(self.now + self.tick, self.nodes.centre, new);
         self.now = self.now + MOMENT * 2;
-        let resume = Fault::Resume { node: self.centre.into() };
+        let resume = Fault::Resume { node: self.nodes.centre.into() };
         while !self.open.is_empty() && self.draws.chance(7, 8) {
             let pause = self.open.iter().position(|outage| outage.ends.contains(&resume));
             let any = self.draws.below(self.open.len() as u64) as usize;
@@ -230,12 +230,13 @@ impl<Op: Clone> Walk<'_, Op> {
 
     /// Adds faults to those that have led to a rare state of the cluster.
     pub(crate) fn stack_faults(&mut self, leader: Option<NodeId>) {
-        (self.hub, self.now) = (leader, self.now + self.tick);
+        (self.nodes.hub, self.now) = (leader, self.now + self.tick);
         if leader.is_some() && self.can_raise_rivals() && self.draws.chance(1, 3) {
             return self.raise_rivals();
         }
         for _ in 0..self.draws.between(1, 2) {
-            self.centre = leader.filter(|_| self.draws.chance(1, 2)).unwrap_or(self.centre);
+            self.nodes.centre =
+                leader.filter(|_| self.draws.chance(1, 2)).unwrap_or(self.nodes.centre);
             self.begin_any();
         }
         self.now = self.witnesses(self.now + self.tick, self.timeout);

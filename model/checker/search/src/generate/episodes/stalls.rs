@@ -126,7 +126,7 @@ impl<Op: Clone> Walk<'_, Op> {
     fn preempt_briefly(&mut self, plan: Preemption) {
         let (by, rounds) = (self.draw_brief_stall(), self.draw_rounds());
         let lasts = by * rounds;
-        self.add_fault(self.now, Fault::preempt(self.centre.into(), plan, by, lasts));
+        self.add_fault(self.now, Fault::preempt(self.nodes.centre.into(), plan, by, lasts));
         let reads = self.send_rounds(rounds, by);
         self.now = self.now + lasts + self.tick * 50;
         if self.draws.chance(1, 4) {
@@ -143,7 +143,7 @@ impl<Op: Clone> Walk<'_, Op> {
         };
         let end = self.now + by;
         let lasts = by + self.tick * 100;
-        self.add_fault(self.now, Fault::preempt(self.centre.into(), plan, by, lasts));
+        self.add_fault(self.now, Fault::preempt(self.nodes.centre.into(), plan, by, lasts));
         self.send_rounds(4, whole_micros(by / 4));
         self.now = self.now + self.tick * 50;
         if self.draws.chance(1, 2) {
@@ -188,7 +188,7 @@ impl<Op: Clone> Walk<'_, Op> {
     ///
     /// A write that is overtaken can undo one of the same key or of another, so a key is read before its next write.
     fn send_rounds(&mut self, rounds: u32, period: Duration) -> Vec<Op> {
-        let (centre, mut reads) = (self.centre, Vec::new());
+        let (centre, mut reads) = (self.nodes.centre, Vec::new());
         let writer = if self.draws.chance(1, 2) {
             centre
         } else {
@@ -223,14 +223,14 @@ impl<Op: Clone> Walk<'_, Op> {
 
     /// Stalls any number of threads of the centre at once, for races that need more than one preemption.
     fn stall_at_locks(&mut self) {
-        let node = self.centre.into();
+        let node = self.nodes.centre.into();
         let most = self.shape.timing.client_timeout.min(self.timeout) / 100;
         let by =
             Duration::from_micros(spread(&mut self.draws, micros(self.tick * 10), micros(most)));
         let every = 1 << self.draws.weighted(&[0, 4, 2, 1]);
         let nth = self.draws.between(1, every.into()) as u32;
         let begins = self.now + self.tick * 50;
-        self.witness_of(1, self.now, self.centre);
+        self.witness_of(1, self.now, self.nodes.centre);
         self.now = begins;
         if self.draws.chance(2, 3) {
             self.overtake_with_reads(by);
@@ -244,7 +244,7 @@ impl<Op: Clone> Walk<'_, Op> {
     /// Looks for a write at the centre while that applies it. Each lock stalls only once, so the first reads use up
     /// those of the readers.
     fn overtake_with_reads(&mut self, by: Duration) {
-        let node = self.centre;
+        let node = self.nodes.centre;
         for _ in 0..2 {
             self.read_of(1, self.now + self.tick, node);
             self.now = self.now + by * OVERTAKERS / 2;
@@ -281,12 +281,12 @@ impl<Op: Clone> Walk<'_, Op> {
     /// Shows what the centre has stored, if the claim allows a restart.
     fn restart_and_read(&mut self, reads: Vec<Op>) {
         let Some(kind) = self.draw_claimed(&BLACKOUTS) else { return };
-        self.add_fault(self.now, outage(kind, self.centre.into()));
+        self.add_fault(self.now, outage(kind, self.nodes.centre.into()));
         self.now = self.now + self.tick * 100;
-        self.add_fault(self.now, Fault::Restart { node: self.centre.into() });
+        self.add_fault(self.now, Fault::Restart { node: self.nodes.centre.into() });
         self.now = self.now + self.timeout * 2;
         for read in reads {
-            let step = self.request(When::At(self.now), self.centre, read);
+            let step = self.request(When::At(self.now), self.nodes.centre, read);
             self.chains.push((self.now, vec![step]));
             self.now = self.now + self.tick * 10;
         }

@@ -20,13 +20,13 @@ impl<Op: Clone> Walk<'_, Op> {
     }
 
     pub(super) fn can_strand_write(&self) -> bool {
-        self.can_raise_rivals() && self.hub.is_some() && self.stranding_fault().is_some()
+        self.can_raise_rivals() && self.nodes.hub.is_some() && self.stranding_fault().is_some()
     }
 
     /// Half of the followers store a write, but their replies wait. The other half tell the old leader about the
     /// election before these replies arrive.
     pub(super) fn strand_write(&mut self) {
-        let (Some(old), Some(kind)) = (self.hub, self.stranding_fault()) else { return };
+        let (Some(old), Some(kind)) = (self.nodes.hub, self.stranding_fault()) else { return };
         let (peers, election) = (self.draw_peers(old), self.election_time());
         let (holders, others) = peers.split_at(peers.len().div_ceil(2));
         let (Some(&new), Some(&follower)) = (holders.first(), others.first()) else { return };
@@ -59,7 +59,7 @@ impl<Op: Clone> Walk<'_, Op> {
             self.now = self.now + whole_micros(election / 2);
         }
         read.into_iter().for_each(|read| self.request_and_wait(new, read));
-        self.hub = Some(new);
+        self.nodes.hub = Some(new);
     }
 
     /// A write and its read, on the same key as an `earlier` one. It is an increment if the workload has those,
@@ -67,9 +67,10 @@ impl<Op: Clone> Walk<'_, Op> {
     fn draw_repeatable_write(&mut self, key: u64, earlier: Option<&Op>) -> (Op, Option<Op>) {
         const TRIES: usize = 32;
         let set = self.source.operations;
-        let drawn = (0..TRIES).map(|_| (self.source.generate)(&mut self.draws, self.unique));
+        let drawn =
+            (0..TRIES).map(|_| (self.source.generate)(&mut self.draws, self.workload.unique));
         match earlier.cloned().into_iter().chain(drawn).find(set.is_increment) {
-            Some(increment) if self.has_own_keys => {
+            Some(increment) if self.workload.has_own_keys => {
                 let read = (set.read_back)(&increment);
                 (increment, read)
             }

@@ -146,7 +146,7 @@ impl<Op: Clone> Walk<'_, Op> {
         // The last majority shows what it has forgotten before the others can remind it.
         handovers.hand_over();
         handovers.go_on_until(Interruption::AfterAcknowledgement);
-        (self.unique, self.now) = (handovers.requests, handovers.run.finish());
+        (self.workload.unique, self.now) = (handovers.requests, handovers.run.finish());
         self.start = self.now;
         let away = |kind| handovers.away.iter().map(move |node| outage(kind, (*node).into()));
         let faults: Vec<Fault> = away(FaultKind::Crashes).chain(away(FaultKind::Pauses)).collect();

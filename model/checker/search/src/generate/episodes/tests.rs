@@ -210,9 +210,9 @@ fn a_stranded_write_reaches_one_follower_and_the_other_reports_the_election() {
     let case = with_walk(&shape, &Limits::default(), 1, |mut walk| {
         // A walk that continues another one gets no further accidents.
         walk.resume(std::iter::empty(), (NodeId(1), Time::millis(1)), 0);
-        walk.hub = Some(NodeId(1));
+        walk.nodes.hub = Some(NodeId(1));
         walk.strand_write();
-        (walk.hub, walk.into_case(Schedule::new(3)).schedule.to_string())
+        (walk.nodes.hub, walk.into_case(Schedule::new(3)).schedule.to_string())
     });
     let (holder, other) = if case.0 == Some(NodeId(2)) { (2, 3) } else { (3, 2) };
     let expected = format!(

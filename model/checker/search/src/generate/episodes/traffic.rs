@@ -24,9 +24,9 @@ impl<Op: Clone> Walk<'_, Op> {
             Routing::OwnNode => ClientId(node.0 - 1),
             _ => random_client(self.shape, &mut self.draws),
         };
-        let is_aimed = self.aimed_sixths > 0
+        let is_aimed = self.workload.aimed_sixths > 0
             && !(self.source.operations.is_read)(&op)
-            && self.draws.chance(self.aimed_sixths, 6);
+            && self.draws.chance(self.workload.aimed_sixths, 6);
         let role = self.scales.focus.main_role.filter(|_| is_aimed);
         let to = role.map_or(node.into(), |role| Target::Role(role.to_owned()));
         Step { when, action: Action::Request { client, to, op } }
@@ -40,61 +40,62 @@ impl<Op: Clone> Walk<'_, Op> {
 
     /// Writes to one key show their order. With many keys, a later write hides fewer lost ones.
     pub(super) fn draw_key(&mut self) -> u64 {
-        if self.draws.chance(1, 4) { 1 } else { self.draws.between(1, self.keys) }
+        if self.draws.chance(1, 4) { 1 } else { self.draws.between(1, self.workload.keys) }
     }
 
     /// Hardly any other write has this key, so none hides the loss of the next one.
     pub(super) const fn rare_key(&self) -> u64 {
-        KEYS_MAX + 1 + self.unique % KEYS_MAX
+        KEYS_MAX + 1 + self.workload.unique % KEYS_MAX
     }
 
     /// A write of this key, or sometimes the delete of an earlier write, and the read that shows it.
     pub(super) fn draw_write_of(&mut self, key: u64) -> (Op, Option<Op>) {
         let set = self.source.operations;
-        if self.deletes.is_empty() || self.draws.chance(2, 3) {
+        if self.workload.deletes.is_empty() || self.draws.chance(2, 3) {
             let (write, read) = self.draw_increment().unwrap_or_else(|| self.draw_put(key));
-            self.deletes.extend((set.delete_of)(&write));
+            self.workload.deletes.extend((set.delete_of)(&write));
             return (write, read);
         }
         // The older a value is, the more nodes have it.
-        let [one, other] = [(); 2].map(|()| self.draws.below(self.deletes.len() as u64));
-        let delete = self.deletes.remove(one.min(other) as usize);
-        self.last_read = (set.read_back)(&delete);
-        (delete, self.last_read.clone())
+        let [one, other] = [(); 2].map(|()| self.draws.below(self.workload.deletes.len() as u64));
+        let delete = self.workload.deletes.remove(one.min(other) as usize);
+        self.workload.last_read = (set.read_back)(&delete);
+        (delete, self.workload.last_read.clone())
     }
 
     /// An increment and its read, as often as the workload of a program mixes them in. It changes no other draw.
     fn draw_increment(&mut self) -> Option<(Op, Option<Op>)> {
-        if self.scales.is_cheap || !self.has_own_keys {
+        if self.scales.is_cheap || !self.workload.has_own_keys {
             return None;
         }
-        let (set, unique) = (self.source.operations, self.unique + 1);
+        let (set, unique) = (self.source.operations, self.workload.unique + 1);
         let write =
             (self.source.generate)(&mut Seed(unique).fork_by_hash(self.now).draws(), unique);
         if !(set.is_increment)(&write) {
             return None;
         }
-        (self.unique, self.last_read) = (unique, (set.read_back)(&write));
-        Some((write, self.last_read.clone()))
+        (self.workload.unique, self.workload.last_read) = (unique, (set.read_back)(&write));
+        Some((write, self.workload.last_read.clone()))
     }
 
     /// Only the workloads with `put` and `get` use this key.
     pub(super) fn draw_put(&mut self, key: u64) -> (Op, Option<Op>) {
         let set = self.source.operations;
-        self.unique += 1;
-        let put = self.has_own_keys.then(|| format!("put k{key} {}", self.unique));
-        let write = put
-            .and_then(|put| (set.parse)(&put).ok())
-            .unwrap_or_else(|| draw_write(self.source.generate, set, &mut self.draws, self.unique));
-        self.last_read = (set.read_back)(&write).or_else(|| self.any_read());
-        (write, self.last_read.clone())
+        self.workload.unique += 1;
+        let put =
+            self.workload.has_own_keys.then(|| format!("put k{key} {}", self.workload.unique));
+        let write = put.and_then(|put| (set.parse)(&put).ok()).unwrap_or_else(|| {
+            draw_write(self.source.generate, set, &mut self.draws, self.workload.unique)
+        });
+        self.workload.last_read = (set.read_back)(&write).or_else(|| self.any_read());
+        (write, self.workload.last_read.clone())
     }
 
     /// A read for the operations of a target file, which do not say what each read shows.
     fn any_read(&self) -> Option<Op> {
         let tries = if self.scales.focus.overlaps_requests { 16 } else { 0 };
-        let mut draws = Seed(self.unique).draws();
-        let mut ops = (0..tries).map(|_| (self.source.generate)(&mut draws, self.unique));
+        let mut draws = Seed(self.workload.unique).draws();
+        let mut ops = (0..tries).map(|_| (self.source.generate)(&mut draws, self.workload.unique));
         ops.find(self.source.operations.is_read)
     }
 
@@ -110,7 +111,7 @@ impl<Op: Clone> Walk<'_, Op> {
     }
 
     pub(super) fn read_of(&mut self, key: u64, at: Time, node: NodeId) {
-        let last = self.last_read.clone().filter(|_| !self.has_own_keys);
+        let last = self.workload.last_read.clone().filter(|_| !self.workload.has_own_keys);
         if let Some(read) = last.or_else(|| self.draw_put(key).1) {
             let step = self.request(When::At(at), node, read);
             self.chains.push((at, vec![step]));
@@ -183,8 +184,8 @@ impl<Op: Clone> Walk<'_, Op> {
     pub(super) fn crowd(&mut self, at: Time, clients: u32) {
         let first = random_client(self.shape, &mut self.draws).0;
         for turn in 0..clients {
-            self.unique += 1;
-            let op = (self.source.generate)(&mut self.draws, self.unique);
+            self.workload.unique += 1;
+            let op = (self.source.generate)(&mut self.draws, self.workload.unique);
             let node = random_node(self.shape.nodes, &mut self.draws);
             let at = at + self.tick * turn * if self.draws.chance(2, 3) { 1 } else { 10 };
             let mut step = self.request(When::At(at), node, op);
@@ -201,10 +202,10 @@ impl<Op: Clone> Walk<'_, Op> {
     pub(super) fn witnesses(&mut self, at: Time, within: Duration) -> Time {
         let count = self.draws.between(2, 4) as u32;
         let gap = self.draw_short(within / (count + 1)).max(self.tick * 30);
-        let (mut writer, key) = (self.centre, self.draw_key());
+        let (mut writer, key) = (self.nodes.centre, self.draw_key());
         let has_one_key = self.draws.chance(1, 2);
         for turn in 0..count {
-            if turn > 0 && writer == self.centre || self.draws.chance(1, 2) {
+            if turn > 0 && writer == self.nodes.centre || self.draws.chance(1, 2) {
                 writer = random_node(self.shape.nodes, &mut self.draws);
             }
             if !has_one_key {
@@ -220,8 +221,8 @@ impl<Op: Clone> Walk<'_, Op> {
 
     /// Sends many requests in quick succession, and returns the time of the last one.
     fn burst(&mut self, at: Time, node: NodeId) -> Time {
-        let count = spread(&mut self.draws, self.volume / 3, self.volume) as u32;
-        if !self.has_own_keys {
+        let count = spread(&mut self.draws, self.workload.volume / 3, self.workload.volume) as u32;
+        if !self.workload.has_own_keys {
             // A load would not have the operations of the workload.
             let every = self.tick * self.draws.between(0, 4) as u32;
             (0..count).for_each(|turn| self.write(at + every * turn, node));
@@ -239,17 +240,17 @@ impl<Op: Clone> Walk<'_, Op> {
         };
         let load = Load { client: ClientId(node.0 - 1), to, every, lasts: every * count };
         self.chains.push((at, vec![Step { when: When::At(at), action: Action::Load(load) }]));
-        self.volume /= 2;
+        self.workload.volume /= 2;
         at + every * count
     }
 
     /// Writes one large value.
     fn write_large_value(&mut self, at: Time) {
         self.note("large value");
-        let most = self.bytes_left.min(self.scales.value_size_max.into());
+        let most = self.workload.bytes_left.min(self.scales.value_size_max.into());
         let least = if self.draws.chance(1, 2) { most / 16 } else { 64 };
         let bytes = spread(&mut self.draws, least, most);
-        self.bytes_left = self.bytes_left.saturating_sub(bytes);
+        self.workload.bytes_left = self.workload.bytes_left.saturating_sub(bytes);
         self.write_padded(at, bytes);
     }
 
@@ -273,9 +274,9 @@ impl<Op: Clone> Walk<'_, Op> {
             }
         };
         if self.draws.chance(2, 3) {
-            self.write(start + self.tick, self.centre);
+            self.write(start + self.tick, self.nodes.centre);
         }
-        if self.bytes_left > 64 && self.draws.chance(1, 2) {
+        if self.workload.bytes_left > 64 && self.draws.chance(1, 2) {
             let at = sometime(self);
             self.write_large_value(at);
         }
@@ -284,11 +285,11 @@ impl<Op: Clone> Walk<'_, Op> {
             let crowds = self.draws.below(6) as u32;
             (0..crowds).for_each(|turn| self.crowd(at + gap * turn, self.shape.clients));
             end = end.max(at + gap * crowds);
-        } else if self.volume > 0 && self.draws.chance(2, 5) {
+        } else if self.workload.volume > 0 && self.draws.chance(2, 5) {
             let (at, node) = (sometime(self), random_node(self.shape.nodes, &mut self.draws));
             // A node that was just cut off stores what it cannot commit, and one that has just returned is behind.
             let is_aimed = !self.scales.is_cheap || self.stage == Stage::Late;
-            let hit = self.last_hit.filter(|_| is_aimed && self.draws.chance(1, 2));
+            let hit = self.nodes.last_hit.filter(|_| is_aimed && self.draws.chance(1, 2));
             self.note(if hit.is_some() { "burst after a fault" } else { "burst" });
             let (at, node) = hit.map_or((at, node), |node| (start + self.tick, node));
             end = end.max(self.burst(at, node));
@@ -314,7 +315,7 @@ impl<Op: Clone> Walk<'_, Op> {
 
     /// Lets a timer of the centre expire while it works on requests, and begins an outage in the middle of its reaction.
     pub(crate) fn meet_timer(&mut self) {
-        self.witness(self.now, self.centre);
+        self.witness(self.now, self.nodes.centre);
         self.now = self.now + self.draw_short(self.tick * 100);
         self.begin_any();
     }

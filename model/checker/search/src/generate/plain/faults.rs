@@ -23,8 +23,9 @@ const LOAD_REQUESTS: u32 = 16;
 impl<Op: Clone> Plain<'_, Op> {
     /// Begins a fault, or takes another step that every fault model allows. Returns the affected node.
     pub(super) fn begin_fault(&mut self) -> NodeId {
-        let node = self.draws.pick(&self.victims).copied().unwrap_or(NodeId(1));
-        let kind = self.draws.pick(&self.kinds).copied().filter(|_| self.draws.chance(5, 6));
+        let node = self.draws.pick(&self.subsets.victims).copied().unwrap_or(NodeId(1));
+        let kind =
+            self.draws.pick(&self.subsets.kinds).copied().filter(|_| self.draws.chance(5, 6));
         let mut forms = self.aimed_forms(node);
         forms.extend(self.forms_of_programs(node));
         forms.extend(self.forms_of_operator(node));
