@@ -17,12 +17,12 @@ impl<N: Node> Simulator<'_, N> {
         if self.processes.len() == 1 {
             return;
         }
-        let leaders = self.processes.iter().filter(|it| !it.is_down() && it.role.leads());
+        let leaders = self.processes.iter().filter(|it| !it.is_down() && it.reported.role.leads());
         // The roles of a target file can each have a leader of their own.
         let group = |id: NodeId| self.schedule.claim.named_nodes.get(id.index()).map(|it| it.group);
         let leaders = leaders.filter(|it| group(it.io.id) == group(node));
-        let newest = leaders.clone().max_by_key(|it| it.role.term).map(|it| it.io.id);
-        let oldest = leaders.min_by_key(|it| it.role.term).map(|it| it.io.id);
+        let newest = leaders.clone().max_by_key(|it| it.reported.role.term).map(|it| it.io.id);
+        let oldest = leaders.min_by_key(|it| it.reported.role.term).map(|it| it.io.id);
         let digest = self.abstract_state();
         match oldest.zip(newest).filter(|(old, new)| old != new) {
             Some((old, new)) => self.note_sighting(old, Seen::Rivals(digest, new)),
@@ -36,15 +36,15 @@ impl<N: Node> Simulator<'_, N> {
         let pending = operations.filter(|(index, _)| self.clients.requests.is_waiting(*index));
         let asked: BTreeSet<NodeId> = pending.filter_map(|(_, it)| it.node).collect();
         let members = self.processes.iter().filter(|it| !it.standing.is_absent());
-        let term = members.clone().map(|it| it.role.term).max().unwrap_or(0);
+        let term = members.clone().map(|it| it.reported.role.term).max().unwrap_or(0);
         let links = &self.transport.network.links;
         let is_broken = |from, to| links.is_cut(from, to) || links.is_held(from, to);
         let state_of = |process: &Process<N>| {
-            let (id, role) = (process.io.id, process.role);
+            let (id, role) = (process.io.id, process.reported.role);
             let mut others = members.clone().map(|it| it.io.id).filter(|other| *other != id);
             let hears = others.clone().filter(|other| !is_broken(*other, id)).count();
             let links = (hears == 0, others.any(|other| is_broken(id, other)));
-            let life = (process.paused, process.recovering, process.standing.is_away);
+            let life = (process.paused, process.reported.recovering, process.standing.is_away);
             (!process.is_down())
                 .then(|| (role.name, role.term < term, life, links, asked.contains(&id)))
         };

@@ -107,8 +107,8 @@ impl<'a, N: Node> Simulator<'a, N> {
     }
 
     pub(super) fn leaders(&self) -> impl Iterator<Item = (NodeId, u64)> {
-        let leaders = self.processes.iter().filter(|process| process.role.leads());
-        leaders.map(|process| (process.io.id, process.role.term))
+        let leaders = self.processes.iter().filter(|process| process.reported.role.leads());
+        leaders.map(|process| (process.io.id, process.reported.role.term))
     }
 }
 
@@ -286,8 +286,9 @@ impl<N: Node> Phase<'_, '_, N> {
     fn stale_leader(&self, cut_off: &[NodeId]) -> Option<(NodeId, Option<&'static str>)> {
         let processes = &self.simulator.processes;
         let in_group = self.simulator.trace.remarks.groups.all.iter().find_map(|group| {
-            let leads =
-                |node: &&NodeId| processes[node.index()].group_roles.get(group.name).leads();
+            let leads = |node: &&NodeId| {
+                processes[node.index()].reported.group_roles.get(group.name).leads()
+            };
             let voters = group.config().unwrap_or_default().voters;
             let counts = self.healthy.iter().any(|node| leads(&node) || voters.contains(*node));
             Some((*cut_off.iter().find(leads).filter(|_| counts)?, Some(group.name)))

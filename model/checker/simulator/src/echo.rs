@@ -20,7 +20,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Keeps a copy of a message that arrives, if the schedule has an echo.
     pub(super) fn keep_for_echo(&mut self, message: &MessageInTransit<N>) {
         let Some(links) = &mut self.transport.last_messages else { return };
-        let role = self.processes[message.to.index()].role.name;
+        let role = self.processes[message.to.index()].reported.role.name;
         let kind = |message: &MessageInTransit<N>| (message.cause, discriminant(&message.body));
         let kept = links.entry(self.transport.network.link(message.from, message.to)).or_default();
         kept.retain(|(old, old_role)| kind(old) != kind(message) || *old_role != role);

@@ -240,8 +240,6 @@ pub struct Ending<N: Node> {
     failures: usize,
     /// The operations since `began`, except for reads.
     attempts: Vec<usize>,
-    /// The node that acknowledged the probe write.
-    probed_at: Option<NodeId>,
     /// A write for each key that has yet to be written again.
     keys: VecDeque<Op<N>>,
     /// The length of the history when the current writes began.
@@ -255,11 +253,35 @@ pub struct Ending<N: Node> {
     behind_at: Option<Time>,
     /// A hash of each operation of the drain together with its answer.
     drained: BTreeSet<u64>,
+    findings: Findings,
+}
+
+/// The results of a quiesce phase so far.
+#[derive(Default)]
+struct Findings {
+    /// The node that acknowledged the probe write.
+    probed_at: Option<NodeId>,
     lagging: Vec<NodeId>,
     unanswered_read: Option<usize>,
     violation: Option<Violation>,
     doubt: Option<String>,
     has_uncompared_answers: bool,
+}
+
+impl Findings {
+    fn end(&self, settle: Duration) -> End {
+        self.probed_at.map_or(End::Unsettled { waited: settle }, |node| End::Settled {
+            node,
+            lagging: self.lagging.clone(),
+            disagreeing: Vec::new(),
+            unanswered_read: self.unanswered_read,
+        })
+    }
+
+    /// Whether nothing has failed that later requests could hide.
+    const fn allow_more_requests(&self) -> bool {
+        self.violation.is_none() && self.lagging.is_empty()
+    }
 }
 
 type Cluster<'a, N> = &'a dyn HealedCluster<N>;
@@ -277,7 +299,6 @@ impl<N: Node> Ending<N> {
             writes: 0,
             failures: 0,
             attempts: Vec::new(),
-            probed_at: None,
             keys: VecDeque::new(),
             first_write: cluster.record_so_far().history.operations.len(),
             reads: FinalReads::new(),
@@ -286,11 +307,7 @@ impl<N: Node> Ending<N> {
             late: None,
             behind_at: None,
             drained: BTreeSet::new(),
-            lagging: Vec::new(),
-            unanswered_read: None,
-            violation: None,
-            doubt: None,
-            has_uncompared_answers: false,
+            findings: Findings::default(),
         }
     }
 
@@ -304,7 +321,7 @@ impl<N: Node> Ending<N> {
                 Stage::ReadFirst | Stage::Read | Stage::Reread => self.read(cluster, now),
                 Stage::Idle => self.idle(cluster, now),
                 Stage::Drain => self.drain(cluster, now),
-                Stage::Done => Some(Task::End(self.end())),
+                Stage::Done => Some(Task::End(self.findings.end(self.rules.settle))),
             };
             if let Some(task) = task {
                 return task;
@@ -324,25 +341,16 @@ impl<N: Node> Ending<N> {
 
     /// Whether a failure was found that [`End`] cannot express.
     pub const fn has_violation(&self) -> bool {
-        self.violation.is_some()
+        self.findings.violation.is_some()
     }
 
     /// Records the results that [`End`] cannot express.
     pub fn add_findings(self, remarks: &mut Remarks) {
-        remarks.ending.unconverged = self.violation;
+        remarks.ending.unconverged = self.findings.violation;
         remarks.ending.repeated_reads = self.reads.into_repeated();
-        remarks.ending.has_uncompared_answers = self.has_uncompared_answers;
-        remarks.doubts.extend(self.doubt);
+        remarks.ending.has_uncompared_answers = self.findings.has_uncompared_answers;
+        remarks.doubts.extend(self.findings.doubt);
         self.commits.add_findings(remarks);
-    }
-
-    fn end(&self) -> End {
-        self.probed_at.map_or(End::Unsettled { waited: self.rules.settle }, |node| End::Settled {
-            node,
-            lagging: self.lagging.clone(),
-            disagreeing: Vec::new(),
-            unanswered_read: self.unanswered_read,
-        })
     }
 
     fn enter(&mut self, stage: Stage, now: Time) {
@@ -441,7 +449,7 @@ impl<N: Node> Ending<N> {
             self.logs.expect(trace, write);
         }
         if self.stage == Stage::Probe {
-            self.probed_at = trace.history.operations[write].node;
+            self.findings.probed_at = trace.history.operations[write].node;
             self.begin_reads(cluster, Stage::Read, now);
             return Some(Task::Probed(write));
         }
@@ -456,7 +464,7 @@ impl<N: Node> Ending<N> {
     fn give_up_write(&mut self, cluster: Cluster<'_, N>, now: Time) -> Option<Task<Op<N>>> {
         let (trace, settle) = (cluster.record_so_far(), format_settle_time(self.rules.settle));
         if let Some(&declined) = self.attempts.iter().rfind(|it| succeeded(cluster, **it)) {
-            self.doubt = Some(format!(
+            self.findings.doubt = Some(format!(
                 "after all faults had ended, `{}` got only the answer `false` for {settle}, so nothing shows that \
                  the system has recovered. If that answer is correct, set `probe` to a write that must succeed",
                 trace.history.operations[declined].op
@@ -486,11 +494,11 @@ impl<N: Node> Ending<N> {
         if !has_taken_write && self.attempts.iter().all(|it| all[*it].outcome == Outcome::Unknown) {
             let error = trace.remarks.clients.errors.iter().rfind(|(it, _)| Some(*it) == last);
             let error = error.map_or("no answer", |(_, text)| text);
-            self.doubt = Some(format!(
+            self.findings.doubt = Some(format!(
                 "neither {op} nor any write of a client was acknowledged, so the clients may give up too early: {error}"
             ));
         } else {
-            self.violation = Some(found);
+            self.findings.violation = Some(found);
         }
         // Properties expect final reads after the writes that have succeeded.
         self.begin_reads(cluster, Stage::Reread, now);
@@ -524,13 +532,13 @@ impl<N: Node> Ending<N> {
             return Some(task);
         }
         let (trace, status) = (cluster.record_so_far(), self.reads.status());
-        self.lagging = self.logs.lagging(trace, &cluster.readers());
+        self.findings.lagging = self.logs.lagging(trace, &cluster.readers());
         // An answer may be as old as its request.
         let seen_at = if status == ReadStatus::Agreed { now } else { self.reads.round_began() };
         let is_overdue = seen_at >= self.deadline();
         // The probe may be needed for that, as when it makes a node join.
         let is_stable = self.stage == Stage::ReadFirst || cluster.is_stable();
-        let is_behind = !self.lagging.is_empty() || status > ReadStatus::Doubtful;
+        let is_behind = !self.findings.lagging.is_empty() || status > ReadStatus::Doubtful;
         self.behind_at = match status {
             ReadStatus::Different => Some(seen_at),
             // Each new fact leads here again, so the lag lasts until then.
@@ -564,16 +572,17 @@ impl<N: Node> Ending<N> {
             && is_stable
             && status < ReadStatus::Unserved
             && trace.counts.events < EVENTS_MAX;
-        let overtime = match self.lagging.is_empty() && self.reads.are_agreed_but_rejected() {
-            true => self.rules.overtime.min(OVERTIME_MIN),
-            false => self.rules.overtime,
-        };
+        let overtime =
+            match self.findings.lagging.is_empty() && self.reads.are_agreed_but_rejected() {
+                true => self.rules.overtime.min(OVERTIME_MIN),
+                false => self.rules.overtime,
+            };
         let limit = self.deadline() + if has_overtime { overtime } else { Duration::ZERO };
         if seen_at >= limit {
             return self.complete_reads(cluster, now);
         }
         if is_overdue && self.late.is_none() {
-            self.late = Some((self.lagging.clone(), trace.history.operations.len()));
+            self.late = Some((self.findings.lagging.clone(), trace.history.operations.len()));
         }
         if status == ReadStatus::Agreed {
             return Some(Task::Wait(Some(limit)));
@@ -586,7 +595,7 @@ impl<N: Node> Ending<N> {
     fn note_slow_replicas(&mut self, cluster: Cluster<'_, N>, now: Time) {
         let Some((lagged, length)) = self.late.take() else { return };
         let nodes = distinct(lagged.into_iter().chain(self.reads.changed_since(cluster, length)));
-        self.doubt.get_or_insert(format!(
+        self.findings.doubt.get_or_insert(format!(
             "replication is slow: {} caught up, but only after the settle time of {}. If that is acceptable, raise \
              `settle` to at least {} s",
             if nodes.is_empty() { "the replicas".to_owned() } else { join_nodes(nodes) },
@@ -601,31 +610,32 @@ impl<N: Node> Ending<N> {
         if self.stage == Stage::ReadFirst {
             // A cluster that does not serve fails in the later stages.
             let found = self.reads.violation(cluster, self.began, now);
-            self.violation = found.filter(|_| status == ReadStatus::Different);
+            self.findings.violation = found.filter(|_| status == ReadStatus::Different);
             self.enter(Stage::Probe, now);
             return None;
         }
         // A slow server may still be busy with the writes that the checker has given up.
-        let is_excused =
-            self.stage == Stage::Reread && self.doubt.is_some() && status >= ReadStatus::Unserved;
-        if self.violation.is_none() && !is_excused {
-            self.violation = self.reads.violation(cluster, self.began, now);
+        let is_excused = self.stage == Stage::Reread
+            && self.findings.doubt.is_some()
+            && status >= ReadStatus::Unserved;
+        if self.findings.violation.is_none() && !is_excused {
+            self.findings.violation = self.reads.violation(cluster, self.began, now);
             match self.reads.unanswered() {
-                Some((_, Some(attempt))) => self.unanswered_read = Some(attempt),
+                Some((_, Some(attempt))) => self.findings.unanswered_read = Some(attempt),
                 Some((read, None)) => {
-                    self.doubt = Some(format!("no node led, so the final {read} was not sent"));
+                    self.findings.doubt =
+                        Some(format!("no node led, so the final {read} was not sent"));
                 }
                 None => {}
             }
         }
-        self.has_uncompared_answers |=
+        self.findings.has_uncompared_answers |=
             !cluster.has_comparable_answers() && self.reads.differ(cluster);
         let is_served = status < ReadStatus::Unserved;
-        let goes_on =
-            is_served && self.violation.is_none() && self.lagging.is_empty() && cluster.is_stable();
+        let goes_on = is_served && self.findings.allow_more_requests() && cluster.is_stable();
         let is_first = self.stage == Stage::Read;
         let next = match goes_on {
-            true if is_first && self.doubt.is_none() => Stage::Idle,
+            true if is_first && self.findings.doubt.is_none() => Stage::Idle,
             true => Stage::Drain,
             false => Stage::Done,
         };
@@ -682,7 +692,7 @@ impl<N: Node> Ending<N> {
         }
         if now >= self.deadline() {
             let is_served = self.attempts.iter().any(|it| succeeded(cluster, *it));
-            self.unanswered_read = self.attempts.last().copied().filter(|_| !is_served);
+            self.findings.unanswered_read = self.attempts.last().copied().filter(|_| !is_served);
             self.enter(Stage::Done, now);
         } else {
             self.turn += 1;

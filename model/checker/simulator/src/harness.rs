@@ -3,12 +3,10 @@
 //! for its real processes.
 
 use super::network::{Network, NoiseSource};
+use super::parts::RUN_EVENTS_MAX;
 use super::step_plan::StepPlan;
 use super::timeline_recorder::Timeline;
-use super::{
-    Boot, Nodes, Op, Operator, ProbeTest, QueuedEvent, RUN_EVENTS_MAX, Recording, RunMode,
-    Simulator,
-};
+use super::{Boot, Nodes, Op, Operator, ProbeTest, QueuedEvent, Recording, RunMode, Simulator};
 use schism_core::expectation::NodeStatus;
 use schism_core::node::{Event, Io, Node, Role};
 use schism_core::schedule::Schedule;
@@ -248,7 +246,8 @@ impl<N: Node> Run<'_, '_, N> {
     pub fn wait_for_recovery(&mut self, deadline: Time) -> Option<NodeId> {
         loop {
             let mut processes = self.0.processes.iter();
-            let late = processes.find(|it| it.is_down() || it.recovering || it.shutdown.is_some());
+            let late = processes
+                .find(|it| it.is_down() || it.reported.recovering || it.shutdown.is_some());
             let late = late.map(|process| process.io.id);
             if late.is_none() || self.is_over() || self.now() >= deadline {
                 return late;
@@ -310,7 +309,7 @@ impl<N: Node> Simulator<'_, N> {
             process.supervisor.restart_time(passed);
         }
         self.shift_machine_times(passed);
-        self.loops.event_window = (Time::ZERO, 0);
+        self.loops.restart();
         self.clients.requests.forget_operations();
         self.queue.move_earlier(passed, |event| {
             !matches!(
@@ -356,8 +355,8 @@ impl<N: Node> Simulator<'_, N> {
                 continue;
             }
             let incarnation = process.io.incarnation;
-            process.role = Role::NONE;
-            process.status = NodeStatus::default();
+            process.reported.role = Role::NONE;
+            process.reported.status = NodeStatus::default();
             self.record(None, Some(id), || EventKind::Up(incarnation));
             self.record_node_state(id);
         }

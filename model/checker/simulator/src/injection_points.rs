@@ -91,7 +91,7 @@ impl<N: Node> Simulator<'_, N> {
                 points.push((PointEffect::UnsyncedCut, Seed(5)));
             }
             for (effect, kind) in points {
-                let (role, at) = (self.process(node).role.name, self.now);
+                let (role, at) = (self.process(node).reported.role.name, self.now);
                 let point = InjectionPoint { node, role, at, effect, kind: kind.0, crash_point };
                 self.trace.remarks.feedback.injection_points.push(point);
             }
@@ -124,7 +124,7 @@ impl<N: Node> Simulator<'_, N> {
             let scale = closes.is_none().then(|| quiet.as_millis().ilog2());
             self.trace.remarks.feedback.injection_points.push(InjectionPoint {
                 node,
-                role: self.processes[node.index()].role.name,
+                role: self.processes[node.index()].reported.role.name,
                 at: self.now,
                 effect: PointEffect::Timer { closes },
                 kind: Seed(4).fork_by_hash(scale).0,

@@ -49,7 +49,8 @@ impl<N: Node> Simulator<'_, N> {
         // A manual step is an event of a node, and no fault of its own.
         if let Some(limit) = claim.down_limit().filter(|_| !matches!(fault, Fault::Manual(_))) {
             let down = self.count_units(|process| {
-                let is_own_choice = process.recovering || process.supervisor.starts_at.is_some();
+                let is_own_choice =
+                    process.reported.recovering || process.supervisor.starts_at.is_some();
                 process.may_be_unavailable() && !is_own_choice
             });
             invariant!(

@@ -23,7 +23,7 @@ use quiesce::Quiesce;
 use schism_core::node::{Event, Io, Node};
 use schism_core::run_options::RunOptions;
 use schism_core::sabotage::Sabotage;
-use schism_core::schedule::{RUN_TIME_MAX, Schedule};
+use schism_core::schedule::Schedule;
 use schism_history::history::Moment;
 use schism_history::id::NodeId;
 use schism_history::seed::Seed;
@@ -233,15 +233,6 @@ struct Simulator<'a, N: Node> {
     recorders: Recorders,
 }
 
-/// Maximum number of events within [`BUSY`]. Beyond it, the cluster is assumed to be in an endless
-/// loop.
-const BUSY_EVENTS_MAX: u64 = 500_000;
-const BUSY: Duration = Duration::from_secs(1);
-
-/// Maximum number of events in a run. A longer run ends without a verdict, so that a schedule from
-/// a file cannot keep a check busy for hours.
-const RUN_EVENTS_MAX: u64 = 5_000_000;
-
 impl<'a, N: Node> Simulator<'a, N> {
     fn new(schedule: &'a Schedule<Op<N>>, boot: Boot<'a, N>, recording: Recording) -> Self {
         let timing = &schedule.timing;
@@ -269,12 +260,7 @@ impl<'a, N: Node> Simulator<'a, N> {
                 watch: None,
             },
             mode: Mode::default(),
-            loops: LoopGuard {
-                event_window: (Time::ZERO, 0),
-                standstill: None,
-                exchange: None,
-                events_max: RUN_EVENTS_MAX,
-            },
+            loops: LoopGuard::new(),
             transport: Transport::new(schedule),
             phase: Phase {
                 quiesce: None,
@@ -384,19 +370,11 @@ impl<'a, N: Node> Simulator<'a, N> {
     #[inline]
     fn count_event(&mut self) {
         self.trace.counts.events += 1;
-        if self.now.since(self.loops.event_window.0) >= BUSY {
-            self.loops.event_window = (self.now, self.trace.counts.events);
+        if self.loops.begins_window(self.now, self.trace.counts.events) {
             self.watch_flood();
         }
-        if self.trace.counts.events - self.loops.event_window.1 > BUSY_EVENTS_MAX {
-            let what = format!("{BUSY_EVENTS_MAX} events happened within {} s", BUSY.as_secs());
-            self.end = Some(End::Runaway { node: None, what });
-        } else if self.trace.counts.events > self.loops.events_max {
-            let what = format!("it had {} events by {}", self.loops.events_max, self.now);
-            self.end = Some(End::LimitReached { what });
-        } else if self.now > Time::ZERO + RUN_TIME_MAX {
-            let what = format!("it lasted {} s", RUN_TIME_MAX.as_secs());
-            self.end = Some(End::LimitReached { what });
+        if let Some(end) = self.loops.check_limits(self.now, self.trace.counts.events) {
+            self.end = Some(end);
         }
     }
 
@@ -498,7 +476,8 @@ impl<'a, N: Node> Simulator<'a, N> {
         let dependencies = self.processes.iter().filter(|process| !process.serves_clients);
         // The roles of a target file are no part of the record.
         let dependencies = dependencies.filter(|_| self.environment.operator.is_none());
-        let dependencies = dependencies.map(|process| (process.io.id, process.role.name)).collect();
+        let dependencies =
+            dependencies.map(|process| (process.io.id, process.reported.role.name)).collect();
         let mut trace = Trace {
             dependencies,
             digest: Digest(self.recorders.digest.finish()),

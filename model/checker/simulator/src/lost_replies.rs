@@ -33,6 +33,9 @@ struct WaitingStep {
     link: [Option<NodeId>; 2],
     /// Its `nth` counts down.
     what: Interception,
+    /// The kinds of requests whose replies it has let pass.
+    other_kinds: Vec<String>,
+    is_note_full: bool,
 }
 
 /// A reply that is blocked until its caller gives up.
@@ -52,17 +55,22 @@ const fn keeps_messages(loss: ReplyLoss) -> bool {
     matches!(loss, ReplyLoss::Hold(_) | ReplyLoss::Delay(_) | ReplyLoss::Pause(_))
 }
 
-/// Extends the note of a step that still waits by a kind of request that it has let pass, so that a typo shows.
-fn add_other_kind(note: &mut String, kind: &str) {
-    const NOTE_MAX: usize = 300;
-    let quoted = format!("`{kind}`");
-    if note == NOTE_NOT_TRIGGERED {
-        *note += &format!("; other replies were to {quoted}");
-    } else if note.starts_with(NOTE_NOT_TRIGGERED)
-        && !note.contains(&quoted)
-        && !note.ends_with('…')
-    {
-        *note += &format!(", {}", if note.len() < NOTE_MAX { &quoted } else { "…" });
+impl WaitingStep {
+    /// Records a kind of request that the step has let pass. If the kind is new, returns the step's note, which lists
+    /// the kinds so that a typo shows.
+    fn add_other_kind(&mut self, kind: &str) -> Option<String> {
+        const NOTE_MAX: usize = 300;
+        if self.is_note_full || self.other_kinds.iter().any(|other| other == kind) {
+            return None;
+        }
+        let mut note = format!("{NOTE_NOT_TRIGGERED}; other replies were to ");
+        if !self.other_kinds.is_empty() {
+            note += &format!("`{}`", self.other_kinds.join("`, `"));
+            self.is_note_full = note.len() >= NOTE_MAX;
+            note += ", ";
+        }
+        self.other_kinds.push(kind.to_owned());
+        Some(if self.is_note_full { format!("{note}…") } else { format!("{note}`{kind}`") })
     }
 }
 
@@ -116,6 +124,8 @@ impl<N: Node> Simulator<'_, N> {
             step,
             link: [server, caller],
             what: what.clone(),
+            other_kinds: Vec::new(),
+            is_note_full: false,
         });
         Ok(server.map_or(FaultStart::LaterAnywhere, FaultStart::Later))
     }
@@ -166,10 +176,10 @@ impl<N: Node> Simulator<'_, N> {
                 if waiting.what.request.is_none() || waiting.what.request == request {
                     waiting.what.nth = waiting.what.nth.saturating_sub(1);
                     due = due.or((waiting.what.nth == 0).then_some(index));
-                } else if let (Some(kind), Some(note)) =
-                    (&request, &mut self.plan.record(waiting.step).note)
+                } else if let Some(note) =
+                    request.as_ref().and_then(|it| waiting.add_other_kind(it))
                 {
-                    add_other_kind(note, kind);
+                    self.plan.record(waiting.step).note = Some(note);
                 }
             }
         }

@@ -20,7 +20,7 @@ impl<N: Node> Simulator<'_, N> {
         let process = &mut self.processes[id.index()];
         let Some(node) = &process.node else { return };
         let recovering = node.is_recovering();
-        let role = self.trace.remarks.groups.plain_role(id, role, &process.group_roles);
+        let role = self.trace.remarks.groups.plain_role(id, role, &process.reported.group_roles);
         self.recorders.behaviours.end_event(id, role, &self.trace);
         if views {
             let (incarnation, view) = (process.io.incarnation, node.view());
@@ -31,9 +31,10 @@ impl<N: Node> Simulator<'_, N> {
         } else {
             ClusterView::default()
         };
-        if role != process.role {
-            let elected = role.leads() && !(process.role.leads() && process.role.term == role.term);
-            process.role = role;
+        if role != process.reported.role {
+            let elected = role.leads()
+                && !(process.reported.role.leads() && process.reported.role.term == role.term);
+            process.reported.role = role;
             self.recorders.timeline.mark_changed();
             self.trace.record_role(role.name);
             self.record(None, Some(id), || EventKind::Role(role));
@@ -57,7 +58,8 @@ impl<N: Node> Simulator<'_, N> {
         let remarks = &mut self.trace.remarks;
         let activity = &mut remarks.ending.last_activity;
         activity.healed_for = self.now.since(remarks.ending.quiesced_at.unwrap_or(self.now));
-        let leaders = self.processes.iter().filter(|it| it.role.leads()).map(|it| it.io.id);
+        let leaders =
+            self.processes.iter().filter(|it| it.reported.role.leads()).map(|it| it.io.id);
         activity.leaders = self.trace.roles.contains(&"leader").then(|| leaders.collect());
         for process in self.processes.iter_mut().filter(|it| !it.io.host.recent_output.is_empty()) {
             let id = process.io.id;
@@ -69,7 +71,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Records whether a node is recovering if that has changed.
     #[inline]
     pub(crate) fn update_recovering(&mut self, id: NodeId, recovering: bool) {
-        if std::mem::replace(&mut self.process(id).recovering, recovering) != recovering {
+        if std::mem::replace(&mut self.process(id).reported.recovering, recovering) != recovering {
             self.recorders.timeline.mark_changed();
             let cause = Some(self.order);
             self.record(cause, Some(id), || EventKind::Recovering(recovering));
@@ -78,7 +80,7 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Records a node's status if it has changed and the schedule has expectations.
     pub(crate) fn record_status(&mut self, id: NodeId, status: NodeStatus) {
-        let last = &mut self.processes[id.index()].status;
+        let last = &mut self.processes[id.index()].reported.status;
         if self.recorders.has_expectations && *last != status {
             *last = status;
             let at = self.moment();
@@ -132,7 +134,7 @@ impl<N: Node> Simulator<'_, N> {
             self.recorders.timeline.mark_changed();
         }
         let (at, process) = (self.moment(), &mut self.processes[id.index()]);
-        let (node, roles) = ((id, process.io.incarnation), &mut process.group_roles);
+        let (node, roles) = ((id, process.io.incarnation), &mut process.reported.group_roles);
         if self.trace.record_in_group(at, node, roles, group, report) {
             let is_this = |awaited| resolve_group(&self.processes, awaited) == escape(group);
             let awaits = |step| self.schedule.awaited_group(step).is_some_and(is_this);

@@ -74,7 +74,7 @@ impl<N: Node> OpenRun for Simulator<'_, N> {
 
     fn role(&self, node: NodeId) -> Option<Role> {
         let process = &self.processes[node.index()];
-        (!process.is_down()).then_some(process.role)
+        (!process.is_down()).then_some(process.reported.role)
     }
 
     fn handle_event(&mut self, until: Time) -> bool {

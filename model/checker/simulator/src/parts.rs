@@ -13,17 +13,18 @@ use crate::{echo, escapes, injection_points, livelock, lost_replies, programs, w
 use schism_core::fault::Fault;
 use schism_core::node::Node;
 use schism_core::sabotage::Sabotage;
-use schism_core::schedule::{Action, Schedule};
+use schism_core::schedule::{Action, RUN_TIME_MAX, Schedule};
 use schism_history::id::NodeId;
 use schism_history::seed::{Seed, StableHasher};
 use schism_history::time::Time;
 use schism_properties::judge::Property;
 use schism_recording::behaviour::BehaviourRecorder;
 use schism_recording::configurations::Configurations;
-use schism_recording::trace::Recording;
+use schism_recording::trace::{End, Recording};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// What starts the nodes and surrounds them.
 pub(crate) struct Environment<'a, N: Node> {
@@ -59,10 +60,19 @@ pub(crate) struct Mode<'a> {
     pub(crate) state_tracker: Option<Box<StateTracker>>,
 }
 
+/// Maximum number of events within [`BUSY`]. Beyond it, the cluster is assumed to be in an endless
+/// loop.
+const BUSY_EVENTS_MAX: u64 = 500_000;
+const BUSY: Duration = Duration::from_secs(1);
+
+/// Maximum number of events in a run. A longer run ends without a verdict, so that a schedule from
+/// a file cannot keep a check busy for hours.
+pub(crate) const RUN_EVENTS_MAX: u64 = 5_000_000;
+
 /// Notices a run that would never end.
 pub(crate) struct LoopGuard {
-    /// Start of the current interval of length [`BUSY`](crate::BUSY), and the number of events before it.
-    pub(crate) event_window: (Time, u64),
+    /// Start of the current interval of length [`BUSY`], and the number of events before it.
+    event_window: (Time, u64),
     pub(crate) standstill: Option<livelock::Standstill>,
     pub(crate) exchange: Option<Box<livelock::Exchange>>,
     pub(crate) events_max: u64,
@@ -119,6 +129,47 @@ pub(crate) struct Recorders {
     pub(crate) timeline: Timeline,
     /// Whether the schedule has expectations. If not, the trace has none either.
     pub(crate) has_expectations: bool,
+}
+
+impl LoopGuard {
+    pub(crate) const fn new() -> LoopGuard {
+        LoopGuard {
+            event_window: (Time::ZERO, 0),
+            standstill: None,
+            exchange: None,
+            events_max: RUN_EVENTS_MAX,
+        }
+    }
+
+    /// Follows the time and the number of events of the run, which begin anew.
+    pub(crate) const fn restart(&mut self) {
+        self.event_window = (Time::ZERO, 0);
+    }
+
+    /// Begins a new interval if the current one is over, and returns whether it did.
+    #[inline]
+    pub(crate) fn begins_window(&mut self, now: Time, events: u64) -> bool {
+        let is_over = now.since(self.event_window.0) >= BUSY;
+        if is_over {
+            self.event_window = (now, events);
+        }
+        is_over
+    }
+
+    /// The end of a run that has exceeded a limit with this number of events.
+    #[inline]
+    pub(crate) fn check_limits(&self, now: Time, events: u64) -> Option<End> {
+        if events - self.event_window.1 > BUSY_EVENTS_MAX {
+            let what = format!("{BUSY_EVENTS_MAX} events happened within {} s", BUSY.as_secs());
+            Some(End::Runaway { node: None, what })
+        } else if events > self.events_max {
+            Some(End::LimitReached { what: format!("it had {} events by {now}", self.events_max) })
+        } else if now > Time::ZERO + RUN_TIME_MAX {
+            Some(End::LimitReached { what: format!("it lasted {} s", RUN_TIME_MAX.as_secs()) })
+        } else {
+            None
+        }
+    }
 }
 
 impl<N: Node> Transport<N> {

@@ -62,18 +62,22 @@ pub(crate) struct Process<N: Node> {
     pub supervisor: Supervisor,
     /// The effects of an operator's actions.
     pub standing: Standing,
+    /// Whether clients send requests to the node.
+    pub serves_clients: bool,
+    /// Number of timer events so far. Each gets a different key from it.
+    ticks: u64,
+    pub reported: ReportedState,
+}
+
+/// The state that a node has last reported about itself.
+pub(crate) struct ReportedState {
     /// The role that the node last reported.
     pub role: Role,
     pub group_roles: GroupRoles,
-
-    /// Whether clients send requests to the node.
-    pub serves_clients: bool,
     /// Whether the node last reported that it is still recovering.
     pub recovering: bool,
     /// The last recorded status.
     pub status: NodeStatus,
-    /// Number of timer events so far. Each gets a different key from it.
-    ticks: u64,
 }
 
 pub(crate) struct ArmedTimer<N: Node> {
@@ -136,11 +140,13 @@ impl<N: Node> Process<N> {
             pending_crash: None,
             supervisor: Supervisor::default(),
             standing: Standing::MEMBER,
-            role: Role::NONE,
-            group_roles: GroupRoles::NONE,
             serves_clients: true,
-            recovering: false,
-            status: NodeStatus::default(),
+            reported: ReportedState {
+                role: Role::NONE,
+                group_roles: GroupRoles::NONE,
+                recovering: false,
+                status: NodeStatus::default(),
+            },
             ticks: 0,
         }
     }
@@ -164,7 +170,7 @@ impl<N: Node> Process<N> {
         }
         let disk = &self.io.stored_files.faults;
         self.is_down()
-            || self.recovering
+            || self.reported.recovering
             || self.paused
             || self.shutdown.is_some()
             || self.pending_crash.is_some()
@@ -190,6 +196,21 @@ impl<N: Node> Process<N> {
     #[inline]
     pub(crate) const fn is_blocked(&self) -> bool {
         self.paused || self.blocked_until.is_some()
+    }
+
+    /// Drops the events, faults and roles that end with the process.
+    fn clear_volatile_state(&mut self) {
+        self.paused = false;
+        self.blocked_until = None;
+        if let Some(slow_node) = &mut self.slow_node {
+            slow_node.pending.clear();
+        }
+        self.waiting.clear();
+        self.timers.clear();
+        self.disturbances.clear();
+        self.pending_crash = None;
+        (self.reported.role, self.reported.recovering) = (Role::NONE, false);
+        self.reported.group_roles = GroupRoles::NONE;
     }
 
     /// The timers, in the order in which they are due.
@@ -519,18 +540,7 @@ impl<N: Node> Simulator<'_, N> {
     pub(crate) fn go_down(&mut self, id: NodeId, cause: DownCause) {
         invariant!(!self.process(id).is_down(), "a node goes down twice");
         self.end_process(id, cause);
-        let process = &mut self.processes[id.index()];
-        process.paused = false;
-        process.blocked_until = None;
-        if let Some(slow_node) = &mut process.slow_node {
-            slow_node.pending.clear();
-        }
-        process.waiting.clear();
-        process.timers.clear();
-        process.disturbances.clear();
-        process.pending_crash = None;
-        (process.role, process.recovering) = (Role::NONE, false);
-        process.group_roles = GroupRoles::NONE;
+        self.process(id).clear_volatile_state();
         self.recorders.behaviours.end_event(id, Role::NONE, &self.trace);
         self.recorders.timeline.mark_changed();
         self.record_status(id, NodeStatus::default());

@@ -259,7 +259,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Sightings of different ages count as if the cluster were in different states.
     fn note_aged_sighting(&mut self, node: NodeId, what: Seen, age: u32) {
         let process = &self.processes[node.index()];
-        let (role, life) = (process.role.name, process.io.incarnation);
+        let (role, life) = (process.reported.role.name, process.io.incarnation);
         let others = self.processes.iter().filter(|other| other.io.id != node);
         let down = others.clone().filter(|other| other.is_down() || other.paused).count();
         let cut =

@@ -111,12 +111,7 @@ impl<N: Node> Run<'_, '_, N> {
             self.begin_event();
             self.0.recorders.timeline.mark_changed();
             self.0.end_all_faults();
-            for step in 0..self.0.schedule.steps.len() {
-                let note = &mut self.0.plan.record(step).note;
-                if note.as_ref().is_some_and(|it| it.starts_with(super::NOTE_NOT_TRIGGERED)) {
-                    *note = Some("a quiet period began before its trigger".to_owned());
-                }
-            }
+            self.0.plan.give_up_triggers("a quiet period began before its trigger");
         }
     }
 }

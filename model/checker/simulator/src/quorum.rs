@@ -103,8 +103,8 @@ impl<N: Node> Simulator<'_, N> {
     fn is_unfit(&self, id: NodeId) -> bool {
         let process = &self.processes[id.index()];
         // With a limit, a node may need all others to recover.
-        let must_recover =
-            self.schedule.claim.down_limit().is_some() && (process.is_down() || process.recovering);
+        let must_recover = self.schedule.claim.down_limit().is_some()
+            && (process.is_down() || process.reported.recovering);
         let must_wait = process.shutdown.is_some() || process.supervisor.is_late;
         must_recover || must_wait || process.damaged || self.is_kept_away(id)
     }

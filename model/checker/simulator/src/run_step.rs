@@ -43,15 +43,15 @@ impl<N: Node> GuardedNode for Process<N> {
     }
 
     fn role(&self) -> Role {
-        self.role
+        self.reported.role
     }
 
     fn group_roles(&self) -> &GroupRoles {
-        &self.group_roles
+        &self.reported.group_roles
     }
 
     fn is_recovering(&self) -> bool {
-        self.recovering
+        self.reported.recovering
     }
 
     fn counts_as_down(&self) -> bool {
@@ -145,7 +145,7 @@ impl<N: Node> Simulator<'_, N> {
                 }
                 // The event may already have happened while the step ran.
                 if !record.took_effect {
-                    record.note = Some(NOTE_NOT_TRIGGERED.to_owned());
+                    self.plan.await_trigger(step);
                 }
             }
         }

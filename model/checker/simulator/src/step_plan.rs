@@ -3,6 +3,7 @@
 //!
 //! Simulated and real execution share this plan, so they run the steps of a schedule in one order.
 
+use crate::NOTE_NOT_TRIGGERED;
 use schism_core::fault::Fault;
 use schism_core::schedule::{Action, Anchor, Schedule, Timing, When};
 use schism_history::history::Moment;
@@ -26,6 +27,8 @@ pub struct StepPlan {
     due: Vec<(Time, usize)>,
     /// Steps that wait for an event.
     waiting: Vec<usize>,
+    /// Steps that have run, and whose faults then had to wait for a trigger.
+    armed: Vec<usize>,
     /// For each step, whether its operation was acknowledged; `None` while it has no answer.
     operation_answered: Vec<Option<bool>>,
     last_fired: Time,
@@ -56,6 +59,7 @@ impl StepPlan {
             records: vec![StepRecord::default(); when.len()],
             due: Vec::with_capacity(when.len()),
             waiting: Vec::new(),
+            armed: Vec::new(),
             operation_answered: vec![None; when.len()],
             last_fired: Time::ZERO,
             linger: timing.linger,
@@ -135,6 +139,21 @@ impl StepPlan {
         self.records[step].ran_at = Some(at);
         self.last_fired = self.last_fired.max(at.time);
         self.after_step(Some(step), at.time);
+    }
+
+    /// Records that the fault of a step takes effect only at a later event, such as the next message on a link.
+    pub(crate) fn await_trigger(&mut self, step: usize) {
+        self.records[step].note = Some(NOTE_NOT_TRIGGERED.to_owned());
+        self.armed.push(step);
+    }
+
+    /// Gives this note to the steps whose faults still wait for their triggers.
+    pub(crate) fn give_up_triggers(&mut self, note: &str) {
+        for step in self.armed.drain(..) {
+            if !self.records[step].took_effect {
+                self.records[step].note = Some(note.to_owned());
+            }
+        }
     }
 
     /// Extends the fault phase at least until `until`, because a step still has actions to run.

@@ -248,7 +248,7 @@ impl<N: Node> ObservedCluster for Simulator<'_, N> {
 
     fn role(&self, node: NodeId) -> Option<Role> {
         let process = &self.processes[node.index()];
-        (!process.is_down()).then_some(process.role)
+        (!process.is_down()).then_some(process.reported.role)
     }
 
     fn is_running(&self, node: NodeId) -> bool {
