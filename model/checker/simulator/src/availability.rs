@@ -9,6 +9,7 @@ mod probes;
 
 use super::run_step::NoEffectReason;
 use super::{Harness, Run, Simulator};
+use schism_base::invariant;
 use schism_core::availability::{AVAILABLE, Adversity, Availability, Guarantee};
 use schism_core::node::Node;
 use schism_history::id::NodeId;
@@ -100,6 +101,7 @@ impl<'a, N: Node> Simulator<'a, N> {
         let counts = Entry { incomplete: phase.is_late.into(), ..Entry::once(is_kept) };
         self.trace.remarks.account.add(Topic::Property, AVAILABLE, &counts);
         self.phase.checks_availability = false;
+        invariant!(self.transport.noise.is_none(), "noise has begun during a step `available`");
         self.transport.noise = noise;
         self.recorders.timeline.mark_changed();
         self.plan.operation_answered(step, is_kept, self.now);

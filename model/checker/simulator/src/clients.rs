@@ -8,6 +8,7 @@
 
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{Lane, Op, QueuedEvent, Ret, Simulator};
+use schism_base::invariant;
 use schism_core::fault::Target;
 use schism_core::node::{Event, Node};
 use schism_history::history::Outcome;
@@ -51,6 +52,10 @@ impl<N: Node> Simulator<'_, N> {
             if step.is_some() { N::Spec::fill_in(op, client, &self.trace.history) } else { op };
         let op = N::Spec::bind_to_case(op, self.schedule.seed);
         let (operation, request) = self.clients.requests.add(client);
+        invariant!(
+            operation == self.trace.history.operations.len(),
+            "the clients and the history count operations differently"
+        );
         let at = self.moment();
         self.trace.begin_operation(request, node, op, step, at);
         if let Some(harness) = self.environment.harness {
@@ -73,6 +78,7 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     pub(crate) fn request_arrives(&mut self, node: NodeId, operation: usize, key: u64, cause: u64) {
+        invariant!(cause < self.order, "a request arrives before it was sent");
         self.record(Some(cause), Some(node), || EventKind::Request(operation));
         if self.process(node).is_down() {
             let at = self.now + self.schedule.timing.client_latency;
@@ -112,6 +118,7 @@ impl<N: Node> Simulator<'_, N> {
         outcome: Outcome<Ret<N>>,
         cause: u64,
     ) {
+        invariant!(cause < self.order, "an answer arrives before it was sent");
         let accepted = self.clients.requests.is_waiting(operation);
         if self.records_events() {
             let text = match &outcome {
@@ -143,6 +150,11 @@ impl<N: Node> Simulator<'_, N> {
         if self.clients.requests.is_waiting(operation)
             && !self.clients.retries.awaits_retry(operation, self.now)
         {
+            let invoked = self.trace.history.operations[operation].invoked;
+            invariant!(
+                self.now >= invoked.time + self.schedule.timing.client_timeout,
+                "a client gives up before its timeout"
+            );
             self.complete_operation(operation, Outcome::Unknown, None);
         }
     }
@@ -153,7 +165,12 @@ impl<N: Node> Simulator<'_, N> {
         outcome: Outcome<Ret<N>>,
         node: Option<NodeId>,
     ) {
-        self.clients.requests.stop_waiting(operation);
+        let was_waiting = self.clients.requests.stop_waiting(operation);
+        invariant!(was_waiting, "an operation ends twice");
+        invariant!(
+            self.trace.history.operations[operation].invoked.order < self.order,
+            "an operation ends before it has begun"
+        );
         let at = self.moment();
         let acked = self.trace.complete_operation(operation, outcome, at);
         let is_acked = acked.is_some();
@@ -314,6 +331,10 @@ impl Retries {
         let mut duplicated = Vec::new();
         self.marks.retain_mut(|mark| {
             if mark.client == client {
+                invariant!(
+                    mark.left > 0,
+                    "a step still waits for a request that it has duplicated"
+                );
                 mark.left -= 1;
                 if mark.left == 0 {
                     duplicated.push((mark.step, mark.by));
@@ -341,6 +362,10 @@ impl Retries {
         outcome: Outcome<R>,
     ) -> Option<Outcome<R>> {
         let Some(attempts) = self.attempts.get_mut(&operation) else { return Some(outcome) };
+        invariant!(
+            !attempts.waiting.is_empty(),
+            "an operation is still open after all of its attempts were answered"
+        );
         if matches!(outcome, Outcome::Ok(_)) {
             return Some(outcome);
         }

@@ -3,6 +3,7 @@
 //! Between two changes of speed the clock is linear in virtual time. Drift, jitter and a frozen
 //! clock differ only in when the speed changes. A clock without faults costs one addition.
 
+use schism_base::invariant;
 use schism_history::time::Time;
 
 #[derive(Clone, Debug)]
@@ -81,6 +82,7 @@ impl Clock {
 
     /// Changes the speed, in percent, from `now` on.
     pub(crate) fn run_at(&mut self, percent: u64, now: Time) {
+        invariant!(now.0 >= self.since, "the speed of a clock changes before its last change");
         self.shown = self.reading_at(now).0;
         self.since = now.0;
         self.percent = percent;

@@ -16,6 +16,7 @@ pub use acceptance::find_violation;
 use commit_progress::CommitProgress;
 use log_progress::LogProgress;
 use reads::{FinalReads, ReadStatus};
+use schism_base::invariant;
 use schism_core::node::{Node, Op};
 use schism_history::history::{History, Outcome};
 use schism_history::id::{NodeId, join_nodes};
@@ -208,7 +209,7 @@ pub enum Task<O> {
     End(End),
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Stage {
     /// Waits for the followers, without any request.
     CatchUp,
@@ -221,6 +222,21 @@ enum Stage {
     Reread,
     Drain,
     Done,
+}
+
+impl Stage {
+    const fn may_lead_to(self, next: Stage) -> bool {
+        match self {
+            Stage::CatchUp => matches!(next, Stage::ReadFirst | Stage::Probe),
+            Stage::ReadFirst => matches!(next, Stage::Probe),
+            Stage::Probe => matches!(next, Stage::Read | Stage::Done),
+            Stage::Read => matches!(next, Stage::Idle | Stage::Drain | Stage::Done),
+            Stage::Idle => matches!(next, Stage::Rewrite | Stage::Drain),
+            Stage::Rewrite => matches!(next, Stage::Rewrite | Stage::Reread),
+            Stage::Reread | Stage::Drain => matches!(next, Stage::Drain | Stage::Done),
+            Stage::Done => false,
+        }
+    }
 }
 
 /// The state of a quiesce phase.
@@ -324,6 +340,10 @@ impl<N: Node> Ending<N> {
                 Stage::Done => Some(Task::End(self.findings.end(self.rules.settle))),
             };
             if let Some(task) = task {
+                invariant!(
+                    !matches!(task, Task::Pause(until) | Task::Wait(Some(until)) if until <= now),
+                    "the quiesce phase waits for a time that has passed"
+                );
                 return task;
             }
         }
@@ -346,6 +366,10 @@ impl<N: Node> Ending<N> {
 
     /// Records the results that [`End`] cannot express.
     pub fn add_findings(self, remarks: &mut Remarks) {
+        invariant!(
+            self.stage == Stage::Done,
+            "the results of the quiesce phase are recorded before its end"
+        );
         remarks.ending.unconverged = self.findings.violation;
         remarks.ending.repeated_reads = self.reads.into_repeated();
         remarks.ending.has_uncompared_answers = self.findings.has_uncompared_answers;
@@ -354,6 +378,13 @@ impl<N: Node> Ending<N> {
     }
 
     fn enter(&mut self, stage: Stage, now: Time) {
+        let last = self.stage;
+        invariant!(last.may_lead_to(stage), "the quiesce phase goes from {last:?} to {stage:?}");
+        invariant!(self.late.is_none(), "the stage {last:?} ends while it waits for late replicas");
+        invariant!(
+            !matches!(stage, Stage::Idle | Stage::Drain) || self.findings.allow_more_requests(),
+            "the stage {stage:?} follows a failure"
+        );
         self.stage = stage;
         self.began = now;
         self.behind_at = None;
@@ -371,6 +402,10 @@ impl<N: Node> Ending<N> {
     }
 
     fn send(&mut self, cluster: Cluster<'_, N>, node: NodeId, op: Op<N>) -> Task<Op<N>> {
+        invariant!(
+            self.pending.is_none(),
+            "the checker sends a write before it has handled the last one"
+        );
         self.pending = Some(cluster.record_so_far().history.operations.len());
         self.attempts.extend(self.pending);
         Task::Send(node, op)
@@ -444,6 +479,10 @@ impl<N: Node> Ending<N> {
         write: usize,
         now: Time,
     ) -> Option<Task<Op<N>>> {
+        invariant!(
+            succeeded(cluster, write),
+            "a write of the checker counts although it has failed"
+        );
         let trace = cluster.record_so_far();
         if self.rules.follows_logs {
             self.logs.expect(trace, write);
@@ -605,6 +644,10 @@ impl<N: Node> Ending<N> {
     }
 
     fn complete_reads(&mut self, cluster: Cluster<'_, N>, now: Time) -> Option<Task<Op<N>>> {
+        invariant!(
+            self.reads.is_round_over(),
+            "the final reads are judged in the middle of a round"
+        );
         let status = self.reads.status();
         self.late = None;
         if self.stage == Stage::ReadFirst {

@@ -223,6 +223,10 @@ impl<T> Queue<T> {
         let other = self.parked[slot].replace(event);
         invariant!(other.is_none(), "a queued event overwrites another");
         self.heap.push(Reverse((at, self.inserted, slot)));
+        invariant!(
+            self.heap.len() + self.free.len() == self.parked.len(),
+            "a slot of the queue is neither used nor free"
+        );
         self.update_front(LANES);
     }
 
@@ -241,6 +245,10 @@ impl<T> Queue<T> {
             let (at, _, event) = self.lanes[next.source].pop_front()?;
             invariant!(at == next.at, "an event leaves its lane at the wrong time");
             self.update_front(next.source);
+            invariant!(
+                self.fronts[next.source] >= order_key(at, 0, 0),
+                "a lane holds an earlier event behind a later one"
+            );
             return Some(event);
         }
         let Reverse((at, _, slot)) = self.heap.pop()?;
@@ -270,7 +278,9 @@ impl<T> Queue<T> {
         let heap = self.heap.iter().filter_map(|Reverse((at, number, slot))| {
             self.parked[*slot].as_ref().map(|event| (*at, *number, event))
         });
-        lanes.chain(heap).collect()
+        let all: Vec<_> = lanes.chain(heap).collect();
+        invariant!(all.len() == self.len(), "an entry of the heap has no event");
+        all
     }
 
     /// All queued events, with their times and insertion numbers, in the order in which they are
@@ -302,16 +312,14 @@ impl<T> Queue<T> {
             }
             *number != wanted
         });
+        invariant!(found.is_some(), "a queued event is neither in a lane nor in the heap");
         self.unpark(found?)
     }
 
     /// Reorders events that are due at the same time by `rank`, lowest first. Events of equal rank
     /// keep their order.
     pub(crate) fn reorder<K: Ord>(&mut self, rank: impl Fn(&T) -> K) {
-        let mut all = Vec::new();
-        while let Some(next) = self.next() {
-            all.extend(self.take_next(next).map(|event| (next.at, event)));
-        }
+        let mut all = self.take_all();
         sort_by_key(&mut all, |(at, event)| (*at, rank(event)));
         for (at, event) in all {
             // They are inserted in order of time, so any lane will do.
@@ -321,13 +329,24 @@ impl<T> Queue<T> {
 
     /// Makes the events that `keep` accepts due earlier by the time `by`, and removes the others.
     pub(crate) fn move_earlier(&mut self, by: Time, keep: impl Fn(&T) -> bool) {
-        let mut all = Vec::new();
-        while let Some(next) = self.next() {
-            all.extend(self.take_next(next).filter(&keep).map(|event| (next.at, event)));
-        }
-        for (at, event) in all {
+        for (at, event) in self.take_all().into_iter().filter(|(_, event)| keep(event)) {
             self.insert(Time(at.0.saturating_sub(by.0)), Lane::Timer, event);
         }
+    }
+
+    fn len(&self) -> usize {
+        self.lanes.iter().map(VecDeque::len).sum::<usize>() + self.heap.len()
+    }
+
+    /// Removes all events, and returns them in the order in which they are due.
+    fn take_all(&mut self) -> Vec<(Time, T)> {
+        let mut all = Vec::new();
+        while let Some(next) = self.next() {
+            all.extend(self.take_next(next).map(|event| (next.at, event)));
+        }
+        invariant!(self.len() == 0, "the queue has no next event, but is not empty");
+        invariant!(all.is_sorted_by_key(|(at, _)| *at), "events have left the queue out of order");
+        all
     }
 
     #[inline]

@@ -42,6 +42,47 @@ impl<N: Node> Simulator<'_, N> {
         claim.down_limit().map_or(0, |_| count_units(claim, nodes.map(|process| process.io.id)))
     }
 
+    /// Asserts that no fault is active. A fault in the quiesce phase would make a correct cluster fail to recover.
+    pub(super) fn assert_no_faults(&self) {
+        let network = &self.transport.network;
+        invariant!(
+            network.links.has_no_cuts() && !network.links.has_flaps(),
+            "a link is cut or flaps in the quiesce phase"
+        );
+        invariant!(
+            network.holds().next().is_none(),
+            "a link holds messages back in the quiesce phase"
+        );
+        invariant!(
+            network.has_no_link_faults() && !network.has_pending(),
+            "a fault waits for messages in the quiesce phase"
+        );
+        invariant!(self.transport.noise.is_none(), "noise goes on in the quiesce phase");
+        invariant!(
+            !self.clients.retries.has_marks(),
+            "a fault waits for a request in the quiesce phase"
+        );
+        for process in &self.processes {
+            let id = process.io.id;
+            invariant!(!process.paused, "{id} is paused in the quiesce phase");
+            invariant!(
+                process.pending_crash.is_none(),
+                "a crash waits for {id} in the quiesce phase"
+            );
+            invariant!(
+                process.clock.step.is_none(),
+                "the clock of {id} has a fault in the quiesce phase"
+            );
+            invariant!(
+                process
+                    .slow_node
+                    .as_ref()
+                    .is_none_or(|slow_node| slow_node.steps().next().is_none()),
+                "{id} is slow or has a faulty disk in the quiesce phase"
+            );
+        }
+    }
+
     /// Asserts that a fault which has just begun exceeds no limit of the claim. `unavailable_before`
     /// can be above the limit, because nodes decide themselves whether they recover or exit.
     pub(super) fn assert_within_claim(&self, fault: &Fault, unavailable_before: u32) {

@@ -299,6 +299,7 @@ impl<'a, N: Node> Simulator<'a, N> {
     }
 
     fn start_all_nodes(&mut self) {
+        invariant!(self.order == 0, "the first start of the nodes follows an event");
         if let Some(harness) = self.environment.harness {
             self.set_up(harness);
         } else {
@@ -319,6 +320,7 @@ impl<'a, N: Node> Simulator<'a, N> {
     /// Advances the run by one step, one event, or the start of the quiesce phase, whichever is due
     /// first. Steps run before events of the same time.
     fn advance(&mut self) {
+        invariant!(self.end.is_none(), "a run goes on after its end");
         let next = self.next_event();
         let step = self.plan.next_time();
         let quiesce_at =
@@ -397,6 +399,10 @@ impl<'a, N: Node> Simulator<'a, N> {
             }
             QueuedEvent::ClientTimeout { operation } => self.time_out_request(operation),
             QueuedEvent::Synced { node, incarnation, token, late } => {
+                invariant!(
+                    incarnation <= self.process(node).io.incarnation,
+                    "a sync ends in an incarnation that has not begun"
+                );
                 if self.process(node).io.incarnation == incarnation {
                     if let Some((file, upto)) = late {
                         self.make_durable(node, file, upto);

@@ -83,6 +83,10 @@ impl LinkState {
         fault: &Fault,
         resolve: &dyn Fn(&Target) -> Result<NodeId, String>,
     ) -> Result<Option<NodeId>, String> {
+        invariant!(
+            LinkState::handles(fault),
+            "`{fault}` is applied to the links, but is no fault of theirs"
+        );
         let known = |targets: &Vec<Target>| -> Vec<NodeId> {
             targets.iter().filter_map(|target| resolve(target).ok()).collect()
         };
@@ -105,6 +109,10 @@ impl LinkState {
             }
             _ => false,
         };
+        invariant!(
+            self.cut.iter().step_by(self.nodes + 1).all(|cut| *cut == 0),
+            "`{fault}` has cut a node off from itself"
+        );
         if changed { Ok(concerned) } else { Err(LinkState::NOTE_UNCHANGED.to_owned()) }
     }
 
@@ -194,6 +202,7 @@ impl LinkState {
                 next_position += 1;
             }
         }
+        invariant!(next_position == self.nodes, "a ring leaves out a node");
         let nodes = self.nodes;
         let others = nodes / 2;
         let behind = others / 2;
@@ -240,6 +249,7 @@ impl LinkState {
     /// Starts to fail and restore the links between different groups repeatedly. Links of nodes in
     /// no group are not affected. Returns `false` if there are no such links.
     fn flap(&mut self, step: usize, groups: &[Vec<NodeId>]) -> bool {
+        invariant!(!self.is_flapping(step), "step {step} begins a second flap");
         let mut links = Vec::new();
         for from in (0..self.nodes).map(NodeId::from_index) {
             for to in (0..self.nodes).map(NodeId::from_index) {
@@ -276,6 +286,12 @@ impl LinkState {
             self.toggle_flap(step);
         }
         self.flaps.retain(|flap| flap.step != step);
+        let failed: usize =
+            self.flaps.iter().filter(|flap| flap.down).map(|flap| flap.links.len()).sum();
+        invariant!(
+            self.cut.iter().map(|cut| (cut / FLAP) as usize).sum::<usize>() == failed,
+            "a link stays down after its flap has ended"
+        );
     }
 }
 

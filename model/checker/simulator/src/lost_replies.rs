@@ -4,6 +4,7 @@
 use super::process::{DownCause, PendingCrash};
 use super::run_step::{FaultStart, NOTE_NOT_TRIGGERED, NoEffectReason};
 use super::{MessageInTransit, Simulator};
+use schism_base::invariant;
 use schism_core::fault::{Caller, CrashPoint, EffectKind, Interception, LINK_RESETS, LinkFault};
 use schism_core::fault::{Fault, ReplyKind, ReplyLoss, Seen, Segment};
 use schism_core::node::{Effect, Node};
@@ -86,6 +87,10 @@ impl<N: Node> Simulator<'_, N> {
         step: usize,
         what: &Interception,
     ) -> Result<FaultStart, NoEffectReason> {
+        invariant!(
+            self.transport.replies.waiting.iter().all(|waiting| waiting.step != step),
+            "step {step} waits for two replies"
+        );
         if !self.processes.iter().any(|process| process.io.host.is_simulated) {
             return Err("only programs and tokio services have connections".to_owned());
         }
@@ -273,6 +278,11 @@ impl<N: Node> Simulator<'_, N> {
         reply: Segment,
         lasts: Duration,
     ) {
+        invariant!(!self.has_cut(step), "step {step} blocks a second reply");
+        invariant!(
+            !keeps_messages(loss) || !self.is_operator(link[1]),
+            "a reply to a client is held back"
+        );
         let (until, events) = (self.now + lasts, self.trace.counts.events);
         self.transport.replies.cuts.push(Cut { step, loss, link, ends: reply.ends, until, events });
         if let ReplyLoss::Pause(_) = loss {

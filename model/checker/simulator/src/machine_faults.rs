@@ -7,6 +7,7 @@ use super::ClaimGuard;
 use super::process::DownCause;
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{DeferredAction, Simulator};
+use schism_base::invariant;
 use schism_base::kernel_version::KernelBehaviour;
 use schism_core::disk::{PendingDiskFaults, SilentCorruption};
 use schism_core::fault::{ClockFault, DiskCall, DiskFault, Fault, FilePattern, Target};
@@ -159,6 +160,8 @@ impl<N: Node> Simulator<'_, N> {
             self.process(id).io.host.reboots += 1;
             self.replace_node(id);
         }
+        invariant!(self.process(id).is_down(), "a node loses its files while it runs");
+        invariant!(self.process(id).damaged, "a node loses its files without counting as damaged");
         let files = &mut self.process(id).io.stored_files;
         match fault {
             DiskFault::Wiped => files.wipe(),
@@ -196,6 +199,10 @@ impl<N: Node> Simulator<'_, N> {
     /// change.
     #[deny(clippy::wildcard_enum_match_arm)]
     fn change_clock_speed(&mut self, id: NodeId, step: usize, nth: u64, fault: ClockFault) {
+        invariant!(
+            self.process(id).clock.step == Some(step),
+            "a clock fault goes on after it has ended"
+        );
         let swing = |percent: u8| u64::from(percent.min(ClockFault::SWING_MAX));
         let (percent, lasts) = match fault {
             ClockFault::Drifts { percent } => {
@@ -277,6 +284,10 @@ impl<N: Node> Simulator<'_, N> {
             process.clock.run_at(100, now);
             self.requeue_timers(id);
         }
+        invariant!(
+            self.process(id).clock.percent() == 100,
+            "a clock has the wrong speed without a fault"
+        );
         if self.process(id).blocked_until.is_some_and(|until| until > now) {
             self.block_until(id, Time(now.0));
         }

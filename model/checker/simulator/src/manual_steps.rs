@@ -7,6 +7,7 @@
 
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{QueuedEvent, Simulator};
+use schism_base::invariant;
 use schism_core::fault::{Endpoint, ManualStep, Target};
 use schism_core::node::Node;
 use schism_history::history::Outcome;
@@ -81,6 +82,7 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Ends manual mode: events happen by themselves again.
     pub(crate) fn end_manual_mode(&mut self) {
+        invariant!(self.mode.manual, "manual mode ends while it is off");
         self.mode.manual = false;
         self.recorders.timeline.mark_changed();
         // Events that are overdue happen now, in an order that does not depend on when they were
@@ -181,6 +183,10 @@ impl<N: Node> Simulator<'_, N> {
             process.clock.jump(ahead);
             self.requeue_timers(id);
         }
+        invariant!(
+            self.process(id).clock.reading_at(now).0 >= due,
+            "a step fires a timer before the node's clock has reached it"
+        );
         self.dispatch_now(QueuedEvent::Timer { node: id, incarnation, id: timer, due });
         Ok(FaultStart::Now(Some(id)))
     }

@@ -9,6 +9,7 @@ use super::{
     ClaimGuard, DeferredAction, Lane, LinkState, MessageInTransit, QueuedEvent, Simulator,
     panic_guard,
 };
+use schism_base::invariant;
 use schism_core::fault::{Fault, LinkFault};
 use schism_core::node::{Event, Node};
 use schism_core::sabotage::Sabotage;
@@ -62,6 +63,10 @@ impl<N: Node> Simulator<'_, N> {
                 fate = Fate::Hit(fault);
             }
         }
+        invariant!(
+            matches!(fate, Fate::Passes) || self.phase.quiesce.is_none(),
+            "a fault hits a message in the quiesce phase"
+        );
         let lost = match fate {
             Fate::Passes
             | Fate::Hit(
@@ -80,7 +85,7 @@ impl<N: Node> Simulator<'_, N> {
         self.record_message_content(key, from, to);
         match fate {
             Fate::Passes if self.transport.network.has_no_link_faults() => {
-                self.schedule_delivery(message, 0)
+                self.schedule_delivery(message, 0);
             }
             Fate::Passes => self.enter_link(message, 0),
             Fate::Cut => self.count_lost(&message, LossCause::Cut),
@@ -103,7 +108,7 @@ impl<N: Node> Simulator<'_, N> {
                 self.enter_link(copy, micros(by));
             }
             MessageFault::Reordered => {
-                self.transport.network.hold_until_overtaken(from, to, message)
+                self.transport.network.hold_until_overtaken(from, to, message);
             }
             MessageFault::Corrupted(bit) => {
                 match panic_guard::catch_panic(|| N::corrupt(&message.body, bit)) {
@@ -227,6 +232,7 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     pub(crate) fn schedule_flap(&mut self, step: usize, every: Duration, until: Time) {
+        invariant!(every >= LinkState::FLAP_MIN, "links flap faster than their limit");
         let next = (self.now + every).min(until);
         self.defer(next.since(self.now), DeferredAction::Flap { step, every, until });
     }
@@ -234,6 +240,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Delivers a message, unless its link is cut or the receiver is down.
     pub(crate) fn deliver(&mut self, message: MessageInTransit<N>) {
         let MessageInTransit { from, to, key, sent, cause, .. } = message;
+        invariant!(sent < self.order, "a message arrives before it was sent");
         self.end_cut_at_close(&message.body);
         let lost = if self.transport.network.links.is_cut(from, to) {
             Some((LossCause::Cut, "was cut off on the way"))
@@ -386,6 +393,10 @@ impl<N: Node> Simulator<'_, N> {
         {
             self.end_link_fault(old);
         }
+        invariant!(
+            !self.transport.network.link_faults.iter().any(|state| same_kind(&state)),
+            "a link gets a second fault of the same kind"
+        );
         let link_faults = &mut self.transport.network.link_faults;
         link_faults.push(LinkFaultState::new(link, step, what));
         // Bandwidth limits come last, so that messages in their queues have passed all other
@@ -408,6 +419,10 @@ impl<N: Node> Simulator<'_, N> {
         for message in self.transport.network.take_overtaken(from, to) {
             self.schedule_delivery(message, 0);
         }
+        invariant!(
+            !self.transport.network.has_faults(from, to),
+            "a link that was cleared still has a fault"
+        );
         had_faults
     }
 }

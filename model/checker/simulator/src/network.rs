@@ -105,6 +105,7 @@ impl<T> Network<T> {
 
     /// Removes and returns, in order, the messages that a link has held back.
     pub(crate) fn take_held(&mut self, from: NodeId, to: NodeId) -> Vec<T> {
+        invariant!(!self.links.is_held(from, to), "a link that is held lets its messages go");
         self.held.remove(&self.link(from, to)).unwrap_or_default()
     }
 
@@ -130,6 +131,7 @@ impl<T> Network<T> {
 
     /// Stores a message until the next one on its link has been sent.
     pub(crate) fn hold_until_overtaken(&mut self, from: NodeId, to: NodeId, message: T) {
+        invariant!(!self.links.is_cut(from, to), "a link that is cut keeps a message");
         self.overtaken.push((self.link(from, to), message));
     }
 
@@ -301,6 +303,10 @@ impl<T> Network<T> {
     pub(crate) fn count_sent_now(&mut self, from: NodeId, to: NodeId, now: Time) -> u32 {
         let link = self.link(from, to);
         if self.sent_now.0 != now {
+            invariant!(
+                self.sent_now.0 < now,
+                "a message is sent at an earlier time than the last one"
+            );
             self.sent_now.0 = now;
             for link in self.used_now.drain(..) {
                 self.sent_now.1[link] = 0;
@@ -321,6 +327,7 @@ impl<T> Network<T> {
             if mark.link != link {
                 return true;
             }
+            invariant!(mark.left > 0, "a step still waits for a message that it has hit");
             mark.left -= 1;
             if mark.left == 0 {
                 fault.get_or_insert((mark.fault, mark.step));
@@ -371,6 +378,10 @@ impl NoiseSource {
         let mut draws = seed.fork(1).draws();
         let kinds = &self.kinds[..self.named];
         let kind = if kinds.len() > 1 { draws.pick(kinds) } else { kinds.first() };
+        invariant!(
+            kind.is_some(),
+            "noise hits a message, but the fault model allows no such fault"
+        );
         // Whole milliseconds, so that the fault is easy to read when it is written as a step.
         match kind {
             Some(FaultKind::Delays) => {

@@ -4,6 +4,7 @@
 use super::process::DownCause;
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{ClaimGuard, Inspector, Lane, QueuedEvent, Ret, Run, Simulator};
+use schism_base::invariant;
 use schism_core::fault::{ActionTraits, Fault, FaultKind, MemberChange, Seen, Standing, Target};
 use schism_core::node::Node;
 use schism_core::schedule::Action;
@@ -154,6 +155,10 @@ impl<N: Node> Run<'_, '_, N> {
 
     /// Ends an operation. `node` is the one that was asked last.
     pub fn complete(&mut self, operation: usize, node: NodeId, outcome: Outcome<Ret<N>>) {
+        invariant!(
+            operation < self.0.trace.history.operations.len(),
+            "the operator ends an operation that no client has sent"
+        );
         let cause = self.0.order;
         self.begin_event();
         outcome.hash(&mut self.0.recorders.digest);

@@ -10,6 +10,7 @@ use crate::run_state::StateTracker;
 use crate::timeline_recorder::Timeline;
 use crate::{Boot, Capture, Delivery, EarlyJudge, Harness, Op, Operator, QuiesceSteps};
 use crate::{echo, escapes, injection_points, livelock, lost_replies, programs, wake_ups};
+use schism_base::invariant;
 use schism_core::fault::Fault;
 use schism_core::node::Node;
 use schism_core::sabotage::Sabotage;
@@ -149,6 +150,7 @@ impl LoopGuard {
     /// Begins a new interval if the current one is over, and returns whether it did.
     #[inline]
     pub(crate) fn begins_window(&mut self, now: Time, events: u64) -> bool {
+        invariant!(now >= self.event_window.0, "the time of the run has gone backwards");
         let is_over = now.since(self.event_window.0) >= BUSY;
         if is_over {
             self.event_window = (now, events);

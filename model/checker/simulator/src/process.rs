@@ -198,6 +198,24 @@ impl<N: Node> Process<N> {
         self.paused || self.blocked_until.is_some()
     }
 
+    /// Asserts that nothing is left of the last incarnation.
+    fn assert_can_boot(&self) {
+        invariant!(self.is_down(), "a node that is up starts again");
+        invariant!(
+            self.timers.is_empty() && self.waiting.is_empty(),
+            "events of a node's last life are left"
+        );
+        invariant!(!self.is_blocked(), "a node starts paused or busy");
+        invariant!(
+            self.slow_node.as_ref().is_none_or(|slow_node| slow_node.pending.is_empty()),
+            "delayed effects of a node's last incarnation are left"
+        );
+        invariant!(
+            self.reported.role == Role::NONE && !self.reported.recovering,
+            "a node starts with the role of its last incarnation"
+        );
+    }
+
     /// Drops the events, faults and roles that end with the process.
     fn clear_volatile_state(&mut self) {
         self.paused = false;
@@ -239,6 +257,7 @@ impl<N: Node> Simulator<'_, N> {
     pub(crate) fn start(&mut self, id: NodeId, step: Option<usize>) {
         if let Some(shutdown) = &mut self.process(id).shutdown {
             shutdown.restarts = true;
+            invariant!(!self.process(id).is_down(), "a node that is down still shuts down");
             return;
         }
         let (seed, now, boot) = (self.seed, self.now, self.environment.boot);
@@ -246,11 +265,7 @@ impl<N: Node> Simulator<'_, N> {
         let has_first_rules = self.schedule.kernel().has_first_disk_rules();
         let process = self.process(id);
         process.io.stored_files.has_first_rules = has_first_rules;
-        invariant!(process.is_down(), "a node that is up starts again");
-        invariant!(
-            process.timers.is_empty() && process.waiting.is_empty(),
-            "events of a node's last life are left"
-        );
+        process.assert_can_boot();
         let incarnation = process.io.incarnation;
         process.io.now = process.clock.reading_at(now);
         process.io.stored_files.save_snapshot();
@@ -341,6 +356,10 @@ impl<N: Node> Simulator<'_, N> {
 
     pub(crate) fn fire_timer(&mut self, id: NodeId, incarnation: u32, timer: TimerId, due: u64) {
         let process = &mut self.processes[id.index()];
+        invariant!(
+            incarnation <= process.io.incarnation,
+            "a timer fires for an incarnation that has not begun"
+        );
         if process.io.incarnation != incarnation {
             return;
         }
@@ -394,6 +413,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Carries out the effects of an event, up to a crash between two of them, and then records the
     /// node's new role and view.
     pub(crate) fn apply_effects(&mut self, id: NodeId, key: u64) {
+        invariant!(!self.process(id).is_down(), "a node that is down has effects");
         if !self.process(id).io.host.event.hits.is_empty() {
             self.count_host_faults(id);
         }
@@ -532,6 +552,10 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     fn trigger_crash(&mut self, id: NodeId, crash: PendingCrash) {
+        invariant!(
+            self.process(id).pending_crash.is_some_and(|pending| pending.step == crash.step),
+            "a node reaches the point of a crash that was cancelled"
+        );
         self.mark_effective(crash.step);
         self.go_down(id, crash.down);
     }
@@ -539,6 +563,11 @@ impl<N: Node> Simulator<'_, N> {
     /// Takes a process down. Data that it had not written yet is lost.
     pub(crate) fn go_down(&mut self, id: NodeId, cause: DownCause) {
         invariant!(!self.process(id).is_down(), "a node goes down twice");
+        let supervisor = &self.process(id).supervisor;
+        invariant!(
+            supervisor.starts_at.is_none() && !supervisor.is_late,
+            "a supervisor waits to start a node that is up"
+        );
         self.end_process(id, cause);
         self.process(id).clear_volatile_state();
         self.recorders.behaviours.end_event(id, Role::NONE, &self.trace);

@@ -98,7 +98,7 @@ impl<N: Node> Simulator<'_, N> {
                 _ if !is_exact && !fact.is_detail() => _ = self.record_event_of_fact(id, fact),
                 Fact::Member(MemberFact::Believes { .. }) => self.record_fact(id, fact),
                 Fact::Member(_) if !self.recorders.reports_members => {
-                    _ = self.record_event_of_fact(id, fact)
+                    _ = self.record_event_of_fact(id, fact);
                 }
                 _ => self.record_fact(id, fact),
             }

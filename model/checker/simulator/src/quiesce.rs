@@ -12,6 +12,7 @@
 use super::admin_requests::OpenRequest;
 use super::ending::{Ending, HealedCluster, Pace, Rules, Task, find_violation};
 use super::{Lane, Op, QueuedEvent, Run, Simulator};
+use schism_base::invariant;
 use schism_core::fault::{Fault, OperatorStep};
 use schism_core::node::Node;
 use schism_core::run_options::RunOptions;
@@ -130,6 +131,8 @@ impl<N: Node> Simulator<'_, N> {
         }
     }
     pub(crate) fn begin_quiesce(&mut self) {
+        invariant!(self.phase.quiesce.is_none(), "the quiesce phase begins twice");
+        invariant!(self.end.is_none(), "the quiesce phase begins after the end of the run");
         self.end_idle_period(None);
         self.record(None, None, || EventKind::Quiesce);
         self.trace.remarks.ending.quiesced_at = Some(self.now);
@@ -145,6 +148,7 @@ impl<N: Node> Simulator<'_, N> {
         self.phase.quiesce =
             Some(Quiesce { ending: None, wakes: Vec::new(), membership, open_request: None });
         self.end_all_faults();
+        self.assert_no_faults();
         match self.environment.harness {
             Some(harness) => self.quiesce_with(harness),
             None => self.begin_probes(),
@@ -152,6 +156,10 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     pub(super) fn begin_probes(&mut self) {
+        invariant!(
+            self.phase.quiesce.as_ref().is_some_and(|quiesce| quiesce.ending.is_none()),
+            "the final requests begin twice, or before the quiesce phase"
+        );
         let ending = Box::new(Ending::new(self, self.now));
         if let Some(quiesce) = &mut self.phase.quiesce {
             quiesce.ending = Some(ending);
@@ -200,7 +208,11 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     pub(super) fn handle_wake(&mut self) {
-        self.phase.quiesce.iter_mut().for_each(|quiesce| _ = quiesce.wakes.pop());
+        let due = self.phase.quiesce.as_mut().and_then(|quiesce| quiesce.wakes.pop());
+        invariant!(
+            due.is_some_and(|at| at <= self.now),
+            "the quiesce phase wakes at a time that it has not asked for"
+        );
         self.continue_ending();
         let Some((request, end)) =
             self.phase.quiesce.as_mut().and_then(|it| it.open_request.take())
@@ -216,6 +228,10 @@ impl<N: Node> Simulator<'_, N> {
 
     fn await_request(&mut self, request: OpenRequest, end: End, until: Time) {
         if let Some(quiesce) = &mut self.phase.quiesce {
+            invariant!(
+                quiesce.ending.is_none() && quiesce.open_request.is_none(),
+                "an administrator's request is repeated while the checker waits for something else"
+            );
             quiesce.open_request = Some((request, end));
         }
         self.wake_ending(until);
@@ -296,6 +312,7 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     fn conclude(&mut self, mut end: End) {
+        self.assert_no_faults();
         if let End::Settled { disagreeing, .. } = &mut end
             && let Some(group) = self.phase.quiesce.as_mut().and_then(|it| it.membership.as_mut())
             && group.get_mut().disagreement().is_some()

@@ -66,6 +66,8 @@ impl<N: Node> GuardedNode for Process<N> {
 impl<N: Node> Simulator<'_, N> {
     /// Runs a step of the schedule.
     pub(crate) fn run_step(&mut self, step: usize) {
+        invariant!(self.phase.quiesce.is_none(), "step {step} runs in the quiesce phase");
+        invariant!(!self.phase.checks_availability, "step {step} runs during a step `available`");
         self.end_idle_period(Some(step));
         let at = self.moment();
         self.recorders.digest.write_word(at.time.0);
@@ -124,7 +126,12 @@ impl<N: Node> Simulator<'_, N> {
     ) -> Result<FaultStart, NoEffectReason> {
         self.recorders.timeline.mark_changed();
         let unavailable = self.unavailable_units();
+        let is_calm = self.phase.aborted || self.phase.suspends_faults;
         let start = self.apply_fault(step, fault);
+        invariant!(
+            !is_calm || start.is_err() || fault.kind().is_none(),
+            "`{fault}` begins after an abort or in a quiet period"
+        );
         self.assert_within_claim(fault, unavailable);
         if let (Some(_), Ok(FaultStart::Now(node))) = (self.environment.operator, &start) {
             self.note_abstract_state(node.unwrap_or(NodeId(1)));
@@ -449,6 +456,7 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Shuts a process down: the node handles [`Event::Stop`] first.
     pub(crate) fn stop(&mut self, id: NodeId, key: u64) {
+        invariant!(!self.process(id).is_down(), "a node that is down is asked to stop");
         self.handle_event(id, Event::Stop, key, Some(self.order));
         let process = self.process(id);
         if process.node.as_ref().is_some_and(N::is_shutting_down) {

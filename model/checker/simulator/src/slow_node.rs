@@ -4,6 +4,7 @@
 //! Nodes that never had a slowness or disk fault skip all of this.
 
 use super::{Lane, QueuedEvent, Simulator};
+use schism_base::invariant;
 use schism_core::node::{Effect, Event, Node};
 use schism_history::id::{NodeId, SyncToken};
 use schism_history::time::Time;
@@ -87,6 +88,7 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Blocks the node until `at`.
     pub(crate) fn block_until(&mut self, id: NodeId, at: Time) {
+        invariant!(!self.process(id).is_down(), "a node that is down becomes busy");
         self.process(id).blocked_until = Some(at);
         self.enqueue(at, Lane::Message, QueuedEvent::Unblock { node: id, at });
     }
@@ -100,6 +102,7 @@ impl<N: Node> Simulator<'_, N> {
             return;
         }
         process.blocked_until = None;
+        invariant!(at <= self.now, "a busy node continues too early");
         self.apply_pending_effects(id);
         if !self.process(id).is_blocked() {
             self.report_ended_disturbances(id);
@@ -117,6 +120,10 @@ impl<N: Node> Simulator<'_, N> {
             had_effects |= !detail;
             let (key, mut sends, done) = slow_node.event;
             let sync_waited = std::mem::take(&mut slow_node.sync_waited);
+            invariant!(
+                !sync_waited || matches!(effect, Effect::Sync { token: None, .. }),
+                "another effect has overtaken a slow sync"
+            );
             let sync_delay = slow_node.sync_delay;
             let may_crash = !sync_waited && !detail && self.process(id).pending_crash.is_some();
             if may_crash && self.crash_if_due(id, done, &effect) {

@@ -2,6 +2,7 @@
 
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{DeferredAction, Simulator};
+use schism_base::invariant;
 use schism_core::fault::{ActiveStall, END_OF_PREEMPTION, StallEvent, Target, ThreadDelay};
 use schism_core::node::Node;
 use schism_history::id::NodeId;
@@ -23,6 +24,10 @@ impl<N: Node> Simulator<'_, N> {
             self.may_go_down(id)?;
         }
         self.end_stall(id, |_| true);
+        invariant!(
+            self.process(id).io.host.stall.is_none(),
+            "a thread delay replaces one that has not ended"
+        );
         self.process(id).io.host.stall = Some(stall);
         self.defer(lasts, DeferredAction::EndMachineFault { node: id, step: stall.step });
         Ok(FaultStart::Later(id))
@@ -75,6 +80,7 @@ impl<N: Node> Simulator<'_, N> {
                 (StallEvent::Began(_), None) => {}
                 (StallEvent::Ended(overtakers), _) => {
                     if let Some(delay) = delays.iter_mut().rfind(|delay| delay.node == node) {
+                        invariant!(delay.at <= at, "a thread delay ends before it has begun");
                         (delay.until, delay.overtakers) = (at, Some(overtakers));
                     }
                 }

@@ -4,6 +4,7 @@
 //! Simulated and real execution share this plan, so they run the steps of a schedule in one order.
 
 use crate::NOTE_NOT_TRIGGERED;
+use schism_base::invariant;
 use schism_core::fault::Fault;
 use schism_core::schedule::{Action, Anchor, Schedule, Timing, When};
 use schism_history::history::Moment;
@@ -102,7 +103,12 @@ impl StepPlan {
     }
 
     pub fn pop(&mut self) -> Option<usize> {
-        self.due.pop().map(|(_, index)| index)
+        let (at, step) = self.due.pop()?;
+        invariant!(
+            self.next_time().is_none_or(|next| at <= next),
+            "step {step} overtakes one that is due earlier"
+        );
+        Some(step)
     }
 
     /// End of the fault phase: some time after the last step, and later if steps still wait for
@@ -136,6 +142,17 @@ impl StepPlan {
 
     /// Records that a step has run, and schedules the next one if it depends on it.
     pub fn step_ran(&mut self, step: usize, at: Moment) {
+        invariant!(self.records[step].ran_at.is_none(), "step {step} has run twice");
+        invariant!(
+            step == 0
+                || matches!(self.when[step], When::At(_))
+                || self.records[step - 1].ran_at.is_some(),
+            "step {step} has run before the step that it follows"
+        );
+        invariant!(
+            !self.waiting.contains(&step),
+            "step {step} has run while it still waits for an event"
+        );
         self.records[step].ran_at = Some(at);
         self.last_fired = self.last_fired.max(at.time);
         self.after_step(Some(step), at.time);
@@ -143,6 +160,10 @@ impl StepPlan {
 
     /// Records that the fault of a step takes effect only at a later event, such as the next message on a link.
     pub(crate) fn await_trigger(&mut self, step: usize) {
+        invariant!(
+            !self.records[step].took_effect,
+            "step {step} waits for a trigger after it took effect"
+        );
         self.records[step].note = Some(NOTE_NOT_TRIGGERED.to_owned());
         self.armed.push(step);
     }
@@ -189,6 +210,11 @@ impl StepPlan {
     }
 
     fn schedule(&mut self, step: usize, at: Time) {
+        invariant!(
+            !matches!(self.when[step], When::At(_)),
+            "step {step} has a fixed time, but gets another one"
+        );
+        invariant!(self.records[step].ran_at.is_none(), "step {step} becomes due after it has run");
         let index = self.due.partition_point(|due| *due > (at, step));
         self.due.insert(index, (at, step));
     }

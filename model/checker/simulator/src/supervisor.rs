@@ -7,6 +7,7 @@
 use super::panic_guard::CallFailure;
 use super::process::DownCause;
 use super::{DeferredAction, Simulator};
+use schism_base::invariant;
 use schism_core::fault::SupervisedExit;
 use schism_core::node::Node;
 use schism_history::id::NodeId;
@@ -44,6 +45,7 @@ impl Supervisor {
 impl<N: Node> Simulator<'_, N> {
     /// Starts a node that is down after a delay, unless a step does so before.
     pub(super) fn start_later(&mut self, id: NodeId, delay: Duration) {
+        invariant!(self.process(id).is_down(), "a start is planned for a node that is up");
         self.process(id).supervisor.starts_at = Some(self.now + delay);
         self.defer(delay, DeferredAction::Supervise { node: id });
     }
@@ -60,6 +62,10 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Takes a node down whose program has exited, and plans its restart.
     pub(crate) fn restart_later(&mut self, id: NodeId, exit: SupervisedExit) {
+        invariant!(
+            self.process(id).shutdown.is_none(),
+            "a supervisor restarts a node that a step has stopped"
+        );
         self.go_down(id, DownCause::Exit);
         let now = self.now;
         let is_calm = self.phase.quiesce.is_some();

@@ -6,6 +6,7 @@
 //! are still active, so that this is not tracked in a second place.
 
 use super::{Recording, Simulator};
+use schism_base::invariant;
 use schism_core::fault::{ClockFault, DiskFault, Fault, FaultKind, RegionFault};
 use schism_core::node::{Node, Role};
 use schism_core::schedule::Action;
@@ -75,6 +76,10 @@ impl Timeline {
     /// Records that the fault of a step took effect.
     pub(crate) fn fault_started(&mut self, step: usize, now: Time) {
         if self.recording.fault_timeline {
+            invariant!(
+                self.started.last().is_none_or(|(_, at)| *at <= now),
+                "the timeline gets its faults out of order"
+            );
             self.faults_changed = true;
             self.started.push((step, now));
         }
@@ -135,6 +140,7 @@ impl<N: Node> Simulator<'_, N> {
         let (mut timeline, stable_leaders) = recorder.finish(self.now);
         if self.recorders.timeline.recording.fault_timeline {
             timeline.noise = self.trace.noise_faults.iter().map(|hit| hit.sent).collect();
+            invariant!(timeline.noise.is_sorted(), "the timeline gets its noise out of order");
         }
         (timeline, stable_leaders)
     }

@@ -2,6 +2,7 @@
 //! the run.
 
 use super::Simulator;
+use schism_base::invariant;
 use schism_core::fault::{Segment, SplitWrite};
 use schism_core::node::{Effect, Node};
 use schism_history::id::NodeId;
@@ -39,6 +40,10 @@ impl<N: Node> Simulator<'_, N> {
     ) {
         if self.records_events() {
             let at = self.moment();
+            invariant!(
+                cause.is_none_or(|cause| cause <= at.order),
+                "an event is recorded before its cause"
+            );
             self.trace.events.push(EventRecord { at, cause, node, kind: what() });
         }
     }

@@ -3,6 +3,7 @@
 
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{DeferredAction, QueuedEvent, Run, Simulator};
+use schism_base::invariant;
 use schism_base::kernel_version::KernelBehaviour;
 use schism_core::fault::{Fault, Target};
 use schism_core::node::Node;
@@ -59,6 +60,7 @@ impl<N: Node> Simulator<'_, N> {
 
     pub(super) fn pause(&mut self, id: NodeId) {
         let process = &mut self.processes[id.index()];
+        invariant!(!process.is_down(), "a node that is down is paused");
         process.paused = true;
         // Real execution pauses the programs of a target file by a signal.
         process.io.host.wake_up.was_stopped =
@@ -91,6 +93,7 @@ impl<N: Node> Simulator<'_, N> {
                         _ => false,
                     };
         let process = &self.processes[id.index()];
+        invariant!(process.blocked_until.is_none(), "a busy machine takes an input");
         let has_more = process.paused
             || self.transport.wake_ups.joins_waiting && !process.waiting.is_empty()
             || self.transport.wake_ups.joins_simultaneous && is_simultaneous;

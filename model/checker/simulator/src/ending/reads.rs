@@ -2,6 +2,7 @@
 
 use super::acceptance::Acceptance;
 use super::{Cluster, Pace, Task, distinct, hash, succeeded, violation};
+use schism_base::invariant;
 use schism_core::node::{Node, Op};
 use schism_core::schedule::excerpt;
 use schism_history::history::Outcome;
@@ -169,6 +170,10 @@ impl<N: Node> FinalReads<N> {
 
     /// Replaces the reads. Their attempts follow the first `length` operations of the history.
     pub(super) fn begin(&mut self, reads: Vec<Op<N>>, length: usize) {
+        invariant!(
+            self.unsent.is_empty() && self.pending.is_empty(),
+            "the final reads are replaced while some are open"
+        );
         let behind = self.all.drain(..).filter(|read| read.status == ReadStatus::Behind);
         let hopeless = behind.map(|read| read.op).collect();
         let read = |op| FinalRead {
@@ -205,7 +210,8 @@ impl<N: Node> FinalReads<N> {
     }
 
     /// Lets the next call of [`FinalReads::continue_round`] begin a round.
-    pub(super) const fn repeat(&mut self) {
+    pub(super) fn repeat(&mut self) {
+        invariant!(self.is_round_over, "a round of final reads begins before the last one is over");
         self.round_began = None;
         self.is_round_over = false;
     }

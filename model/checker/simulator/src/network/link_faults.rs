@@ -95,6 +95,8 @@ impl<T> LinkFaultState<T> {
     /// Removes the first message from the queue. Also returns when the next one can leave, if there
     /// is one.
     pub(crate) fn pop_queued(&mut self, now: Time) -> (Option<(T, u64)>, Option<Time>) {
+        invariant!(!self.queue.is_empty(), "a link sends from an empty queue");
+        invariant!(self.next_free <= now, "a link sends faster than its bandwidth allows");
         let first = self.queue.pop_front();
         if let LinkFault::Narrow { per_second, .. } = self.what {
             self.next_free = now + send_interval(per_second);
