@@ -149,7 +149,7 @@ struct Ipc {
     unix_names: network::unix::Names,
 }
 
-/// What [`pacing`] knows about the loops of the whole machine.
+/// The state with which [`pacing`] follows the loops of the whole machine.
 #[derive(Default)]
 struct Pacing {
     /// Those that the test knows of.

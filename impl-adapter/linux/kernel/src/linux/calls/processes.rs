@@ -114,7 +114,7 @@ impl Change {
     }
 }
 
-/// What `execve` has given a process. A child inherits it.
+/// The executable of a process and the values with which it has started. A child inherits them.
 #[derive(Clone, Default)]
 pub(crate) struct Program {
     pub executable: Option<Rc<Source>>,
@@ -133,7 +133,7 @@ pub(crate) struct Times {
     pub children_cpu_time: Nanoseconds,
 }
 
-/// What [`diagnosis`](crate::linux::diagnosis) remembers to explain the end of a process.
+/// The observations with which [`diagnosis`](crate::linux::diagnosis) explains the end of a process.
 #[derive(Default)]
 pub(crate) struct Symptoms {
     pub crash_signals: CrashSignals,

@@ -50,7 +50,7 @@ pub(crate) enum Wait {
     Idle,
 }
 
-/// What the current call of a thread has done so far. It starts empty for each new call.
+/// The progress of a thread's current call. It starts empty for each new call.
 #[derive(Default)]
 pub(crate) struct Progress {
     /// Set as soon as the current call has waited.
