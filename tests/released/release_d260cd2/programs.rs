@@ -34,13 +34,12 @@ fn failures_of_roles_and_tests_are_replayed() -> Result<(), schism::Error> {
     ["roles.toml", "tests.toml"].iter().try_for_each(|target| assert_fails_again(&folder, target))
 }
 
-/// `large.toml` and `race.toml` need the timing. `torn.toml` needs an append that tears inside a sector, which no
-/// disk does, so it is left out.
+/// `torn.toml` needs an append that tears inside a sector, and `large.toml` and `race.toml` the timing.
 #[test]
 #[ignore = "needs cc"]
 fn failures_of_a_store_are_replayed() -> Result<(), schism::Error> {
     let folder = compiled_programs();
-    let targets = ["large.toml", "race.toml", "settings.toml", "unsynced.toml"];
+    let targets = ["large.toml", "race.toml", "settings.toml", "torn.toml", "unsynced.toml"];
     targets.iter().try_for_each(|target| assert_fails_again(folder.path(), target))
 }
 

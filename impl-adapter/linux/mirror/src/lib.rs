@@ -8,6 +8,7 @@
 //! The logs have no rules of their own. A [`Disk`] decides which names a sync saves, and what a power loss
 //! leaves, as it does for real processes.
 
+mod cut_logs;
 mod damage;
 mod describe;
 mod export;
@@ -57,6 +58,8 @@ struct Log {
     /// The logs of earlier lives, until the next sync. A crash of the process leaves unsynced data in the
     /// memory of the machine, and that sync includes it.
     earlier: Vec<String>,
+    /// Whether the next sync of a range must sync all, because a power loss [cuts the log](cut_logs).
+    has_unsynced_length: bool,
 }
 
 impl Log {
@@ -64,7 +67,7 @@ impl Log {
     fn new(name: &str, created: u32, life: u32) -> Log {
         let in_life = |life| if life == 0 { name.to_owned() } else { format!("{name}~{life}") };
         let earlier = (created..life).map(in_life).collect();
-        Log { name: in_life(life), earlier }
+        Log { name: in_life(life), earlier, has_unsynced_length: false }
     }
 
     /// Reports mention a file by its first name and its number.
@@ -87,14 +90,14 @@ impl Log {
         if let Some(length) = covered.filter(|_| range.is_none()) {
             return io.disk().sync_up_to(&self.name, *length);
         }
-        match range {
-            Some(pages) => {
+        match (range, std::mem::take(&mut self.has_unsynced_length)) {
+            (Some(pages), false) => {
                 let head = [pages.len(), io.disk().read(&self.name).len()];
                 let head = head.map(|number| (number as u64).to_le_bytes()).concat();
                 io.disk().append_accepted(&range_log(&self.name), &[head, pages].concat());
                 io.disk().sync(&range_log(&self.name));
             }
-            None => io.disk().sync(&self.name),
+            _ => io.disk().sync(&self.name),
         }
     }
 }
@@ -148,7 +151,12 @@ impl Mirror {
         let (life, mut disk, mut files) = (io.incarnation(), Disk::default(), BTreeMap::new());
         io.disk().decode_operations_with(describe::decode_operations);
         io.disk().describe_operations_with(describe::describe_operation);
-        io.disk().lose_power_with(power_loss::lose_power);
+        let has_model = io.host.kernel.has(KernelBehaviour::WholeSectors);
+        io.disk().lose_power_with(if has_model {
+            power_loss::lose_power
+        } else {
+            cut_logs::lose_power
+        });
         io.disk().locate_damage_with(damage::locate_damage);
         *io.notes() = FileWriter(Some(export::write_files::<N>));
         let names = NameLog::restore(io);
@@ -237,6 +245,8 @@ impl Mirror {
             (Operation::Write { file, .. } | Operation::SetLength { file, .. }, _) => {
                 let unnamed = || Log::of_file(UNNAMED.as_ref(), *file, life, life);
                 let log = self.files.entry(*file).or_insert_with(unnamed);
+                log.has_unsynced_length |= matches!(operation, Operation::SetLength { .. })
+                    && !io.host.kernel.has(KernelBehaviour::WholeSectors);
                 self.names.note_data(*file, operation);
                 for later in self.running_syncs.values_mut() {
                     later.entry(*file).or_insert_with(|| io.disk().read(&log.name).len());

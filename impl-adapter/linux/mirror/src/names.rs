@@ -107,7 +107,12 @@ impl NameLog {
     ) {
         self.disk.apply(operation);
         self.disk.save_last_name();
-        io.disk().append_accepted(&self.log.name, bytes);
+        if io.host.kernel.has(KernelBehaviour::WholeSectors) {
+            io.disk().append_accepted(&self.log.name, bytes);
+        } else {
+            // A power loss cuts the log, without a look at its marks.
+            io.disk().append_durable(&self.log.name, bytes);
+        }
     }
 
     /// Notes a write or a new length.

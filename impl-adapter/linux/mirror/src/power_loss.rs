@@ -88,7 +88,7 @@ fn describe(disk: &Disk, loss: &Loss, records: &[NameRecord]) -> Vec<String> {
 }
 
 /// Whether a log belongs to the mirror.
-fn is_own(log: &str) -> bool {
+pub(crate) fn is_own(log: &str) -> bool {
     let log = log.strip_suffix(&range_log("")).unwrap_or(log);
     matches!(without_life(log), NAMES | STATES) || file_of(log).is_some()
 }

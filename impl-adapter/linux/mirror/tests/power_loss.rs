@@ -247,7 +247,7 @@ fn a_sync_that_takes_time_covers_only_the_changes_before_its_start() {
 }
 
 #[test]
-fn an_append_is_torn_only_at_a_page() {
+fn an_append_is_torn_only_at_a_page_unless_the_kernel_is_old() {
     let changes = [
         create("f", 1),
         write(0, &[1; 4_000]),
@@ -263,7 +263,7 @@ fn an_append_is_torn_only_at_a_page() {
             4_096,
             "an append can be torn at a page of 4,096 bytes (known for ext4 and XFS)",
         ),
-        (2, 70, 4_096, "(known for ext4 and XFS)"),
+        (2, 70, 4_138, "(not seen on ext4, XFS or btrfs)"),
     ] {
         let steps = format!("@1ms power-loss n1 keeping {percent}%; @2ms restart n1");
         let (image, notes) = after_steps(&[changes.to_vec()], kernel, &steps);

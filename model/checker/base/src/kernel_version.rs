@@ -39,6 +39,8 @@ behaviours! {
     2 => RarerPolls,
     /// A sync saves only the names of its own file or folder and those related to them, and not all names.
     3 => OwnNames,
+    /// A power loss keeps a share of the calls and tears a write at a sector or a page, and not at any byte.
+    3 => WholeSectors,
     /// A thread that reads the clock while it loads many files is not taken for a loop that watches the clock.
     3 => QuickImports,
     /// Clients and tests in Python and Node continue from an image of their start, which the set-up rehearses.

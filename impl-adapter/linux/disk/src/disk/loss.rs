@@ -41,6 +41,8 @@ pub enum Rule {
     /// The file keeps its length and its pages from before a cut, but the page of the cut is written.
     TornTruncation,
     TornPage,
+    /// Only failures that were saved on an earlier version of the simulated kernel have this.
+    TornSector,
 }
 
 impl Rule {
@@ -53,7 +55,7 @@ impl Rule {
             Rule::NameAfterDataSync | Rule::Zeros => &["ext4"],
             Rule::NameBeforeData => &["XFS"],
             Rule::TornAppend | Rule::PagesInAnyOrder | Rule::TornTruncation => &["ext4", "XFS"],
-            Rule::TornPage => &[],
+            Rule::TornPage | Rule::TornSector => &[],
         }
     }
 }
@@ -76,6 +78,10 @@ impl fmt::Display for Rule {
             Rule::TornPage => {
                 "an overwrite can be torn at a sector of 512 bytes (not tested, but the documents of \
                  ext4 allow it, and those of btrfs with `nodatacow`)"
+            }
+            Rule::TornSector => {
+                "an append is torn inside a page, as earlier versions of the simulated kernel did it \
+                 (not seen on ext4, XFS or btrfs)"
             }
         })?;
         match self.file_systems() {
