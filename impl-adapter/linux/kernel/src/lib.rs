@@ -36,8 +36,8 @@ pub use packet::{Header, Packet, SegmentKind};
 pub use ports::{PORT_OWNERS, server_ports};
 pub use protocol::{
     Boot, Circumstances, Clocks, Command, Conditions, DiskFaults, Ending, EndlessLoop, ErrorExit,
-    FileEffect, Hits, Input, Job, JobExit, JobId, JobKind, Limits, Nanoseconds, Output, OutputKind,
-    ProcessRole, Step, Stream, Usage, exhausts_computer,
+    Feature, FileEffect, Hits, Input, Job, JobExit, JobId, JobKind, Limits, Nanoseconds, Output,
+    OutputKind, ProcessRole, Step, Stream, Usage, exhausts_computer,
 };
 pub use schism_linux_types::{
     Addresses, Alias, Base, Container, FOLDER, GATEWAY, ImageFile, ImageRoot, JobRoot, Listing,

@@ -104,7 +104,7 @@ fn emit_after_files(output: Output) {
 
 /// Reports that a program has asked for something that a real machine may have; see [`Kernel::hide`].
 fn report_hidden(feature: String) {
-    emit(Output::Hidden(feature));
+    emit(Output::Hidden(crate::Feature::Named(feature)));
 }
 
 /// The generator wyrand.

@@ -291,6 +291,38 @@ pub enum Input {
     Read(#[serde(with = "serde_bytes")] Vec<u8>),
 }
 
+/// Something that a program can ask for, and that the kernel hides.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub enum Feature {
+    /// A description, such as `io_uring`.
+    Named(String),
+    /// An address and port outside of the nodes.
+    OutsideAddress(String),
+    /// The name of a host outside of the nodes.
+    OutsideHost(String),
+}
+
+impl Feature {
+    /// The address or name, if this is a host outside of the nodes.
+    #[must_use]
+    pub fn outside_host(&self) -> Option<&str> {
+        match self {
+            Feature::Named(_) => None,
+            Feature::OutsideAddress(host) | Feature::OutsideHost(host) => Some(host),
+        }
+    }
+}
+
+impl std::fmt::Display for Feature {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Feature::Named(text) => f.write_str(text),
+            Feature::OutsideAddress(peer) => write!(f, "the address {peer} outside of the nodes"),
+            Feature::OutsideHost(name) => write!(f, "the host `{name}` outside of the nodes"),
+        }
+    }
+}
+
 /// An effect of a machine.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Output {
@@ -346,7 +378,9 @@ pub enum Output {
     Unsupported(String),
     /// The program asked for this feature, and got the answer of a Linux without it. Most programs then
     /// do without. One that fails at once is not to blame.
-    Hidden(String),
+    Hidden(Feature),
+    /// A warning of the kernel itself, for the log of the node.
+    Warning(String),
     /// A thread has spent [`Limits::busy`] in a loop that changes memory. It goes on very slowly. If it
     /// computes something that the node needs, a failure to answer is no verdict. The text follows the node's name.
     Spins(String),

@@ -64,7 +64,7 @@ fn finish(mut machine: Machine) -> Run {
                 Output::Log(line) => run.lines.push(line),
                 Output::Unsupported(reason) => run.unsupported.push(reason),
                 Output::Spins(reason) => return Run { unsupported: vec![reason], ..run },
-                Output::Hidden(feature) => run.hidden.push(feature),
+                Output::Hidden(feature) => run.hidden.push(feature.to_string()),
                 Output::File(FileEffect::Operations(bytes)) => run.recorded.extend(bytes),
                 _ => {}
             }

@@ -17,8 +17,8 @@ use schism_core::fault::{HostFault, SupervisedExit};
 use schism_core::node::{LateStart, RemotePanic, Unreliable};
 use schism_core::warning::{Survey, SurveyScope, Warning, WarningKind, Weight};
 use schism_linux_kernel::{
-    Boot, Clocks, Ending, ErrorExit, FACT_FILE, Input, Machine, Nanoseconds, Output, Packet, Step,
-    Survivors,
+    Boot, Clocks, Ending, ErrorExit, FACT_FILE, Feature, Input, Machine, Nanoseconds, Output,
+    Packet, Step, Survivors,
 };
 use schism_linux_types::{address_of, without_colours};
 use schism_recording::own_note::OwnNote;
@@ -42,7 +42,7 @@ pub trait Program<N: Node> {
 
     /// Notes that the program has failed right after it asked for a feature that is not simulated. Returns whether
     /// that leaves the run without a verdict.
-    fn doubts_failure(&mut self, _feature: &str, _io: &Io<N>) -> bool {
+    fn doubts_failure(&mut self, _feature: &Feature, _io: &Io<N>) -> bool {
         true
     }
 
@@ -180,7 +180,7 @@ impl NeedlessFeatures {
     /// the same features, and has gone on without them.
     fn are_known<N: Node>(outputs: &[Output], stops: bool, io: &mut Io<N>) -> bool {
         let features = outputs.iter().filter_map(|output| match output {
-            Output::Hidden(feature) => Some(feature.clone()),
+            Output::Hidden(feature) => Some(feature.to_string()),
             _ => None,
         });
         let (features, life) = (features.collect::<Vec<String>>(), io.incarnation());
@@ -513,8 +513,12 @@ impl NodeMachine {
                     io.record_output(&schism_linux_types::without_colours(&line));
                     program.logged_facts(&line).into_iter().for_each(|it| io.report_fact(Ok(it)));
                 }
+                Output::Warning(text) => {
+                    log_own(OwnNote::Kernel, &text);
+                    io.record_output(&format!("WARN {text}"));
+                }
                 Output::Facts(bytes) if bytes.is_empty() => program.note_fact_file(),
-Output::Facts(bytes) => {
+                Output::Facts(bytes) => {
                     self.facts.append(&bytes).into_iter().for_each(|it| io.report_fact(it));
                 }
                 Output::File(effect) => self.disk.mirror(&effect, io),

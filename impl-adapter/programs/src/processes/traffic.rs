@@ -199,11 +199,7 @@ impl Traffic {
         match output {
             Output::TestConnects { job, port } => _ = self.connecting.insert(*port, *job),
             Output::Hidden(feature) if self.outside_hosts.len() < HOSTS_MAX => {
-                let host = feature
-                    .strip_suffix(" outside of the nodes")
-                    .and_then(|it| it.rsplit(' ').next());
-                self.outside_hosts
-                    .extend(host.map(|host| crate::printable(host.trim_matches('`'))));
+                self.outside_hosts.extend(feature.outside_host().map(crate::printable));
             }
             _ => {}
         }

@@ -123,7 +123,10 @@ impl Kernel {
                 self.hide("DNS over TCP", libc::ENETUNREACH)
             }
             None => {
-                self.hide(&format!("the address {peer} outside of the nodes"), libc::ENETUNREACH)
+                super::emit(crate::Output::Hidden(crate::Feature::OutsideAddress(
+                    peer.to_string(),
+                )));
+                super::fail(libc::ENETUNREACH)
             }
         }
     }

@@ -408,6 +408,9 @@ impl Program<Server> for Jobs {
         for output in &step.outputs {
             match output {
                 Output::Log(line) => keep_line(&mut self.log.borrow_mut(), line, self.is_shown),
+                Output::Warning(text) => {
+                    keep_line(&mut self.log.borrow_mut(), &format!("WARN {text}"), self.is_shown);
+                }
                 Output::Hidden(_) => self.observations.traffic.borrow_mut().note_output(output),
                 Output::File(FileEffect::Operations(_)) => {
                     self.observations.traffic.borrow_mut().note_effect(self.node);
@@ -493,11 +496,10 @@ impl Program<Server> for Jobs {
     }
 
     /// A failing service often reports to an outside host, so the harness decides about such an exit.
-    fn doubts_failure(&mut self, feature: &str, io: &Io<Server>) -> bool {
-        let is_left_to_harness =
-            feature.ends_with("outside of the nodes") && self.life.last_exit.is_some();
+    fn doubts_failure(&mut self, feature: &schism_linux_kernel::Feature, io: &Io<Server>) -> bool {
+        let is_left_to_harness = feature.outside_host().is_some() && self.life.last_exit.is_some();
         if is_left_to_harness {
-            self.observations.missed_hosts.borrow_mut().insert(io.id(), feature.to_owned());
+            self.observations.missed_hosts.borrow_mut().insert(io.id(), feature.to_string());
         }
         !is_left_to_harness
     }

@@ -199,8 +199,8 @@ impl Files {
         }
         if let Some(path) = &boot.survivors.lost {
             let path = as_path(path).display();
-            emit(Output::Log(format!(
-                "WARN the reboot has removed temporary files, such as `{path}`"
+            emit(Output::Warning(format!(
+                "the reboot has removed temporary files, such as `{path}`"
             )));
         }
         modes.iter().rev().try_for_each(|(real, mode)| set_mode(as_path(real), *mode))

@@ -1,7 +1,8 @@
 //! Answers DNS queries over UDP (RFC 1035) with the names of the nodes. Each resolver ends up here: that
 //! of any libc, Go's and Java's. So all of them meet the faults of lookups.
 
-use crate::linux::{Kernel, NEVER, report_hidden};
+use crate::linux::{Kernel, NEVER, emit};
+use crate::{Feature, Output};
 use crate::{Nanoseconds, Packet};
 use schism_linux_types::node_at;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -188,7 +189,7 @@ impl Kernel {
             [] => {
                 // Resolvers ask for both kinds of addresses.
                 if *kind != IPV6 {
-                    report_hidden(format!("the host `{name}` outside of the nodes"));
+                    emit(Output::Hidden(Feature::OutsideHost(name.to_string())));
                 }
                 return Err(Failure::NoSuchName);
             }
