@@ -6,10 +6,6 @@ use crate::numbers::format_count;
 use crate::spec::{RegisterAccess, Spec};
 use std::fmt;
 
-pub use read_back::ReadBack;
-
-mod read_back;
-
 /// How many writes and reads were requested, and how many of them succeeded.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 #[non_exhaustive]

@@ -46,7 +46,7 @@ pub(crate) type Progress<'a> = &'a dyn Fn(u64);
 /// Takes steps from a budget; `None` if it has run out.
 #[inline]
 pub(crate) fn spend(budget: &mut u64, steps: u64, progress: Progress<'_>) -> Option<()> {
-    if !crate::allowance::take(steps) {
+    if !crate::internal::allowance::take(steps) {
         *budget = 0;
         return None;
     }

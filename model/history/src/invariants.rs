@@ -3,8 +3,8 @@
 //! see [`description`].
 
 use crate::anomaly::{Anomaly, Finding, Names};
-use crate::evidence::ReadBack;
 use crate::history::{History, Operation, Outcome};
+use crate::internal::read_back::ReadBack;
 use crate::isolation::{self, Level};
 use crate::linearizability;
 use crate::spec::Spec;

@@ -7,12 +7,8 @@
 //! right if they don't. [`isolation`] checks transactions, and [`invariants`] checks sets, counters
 //! and other workloads.
 
-#[doc(hidden)]
-pub mod allowance;
 pub mod anomaly;
 pub mod consistency;
-#[doc(hidden)]
-pub mod durability;
 pub mod error;
 pub mod eventual;
 pub mod evidence;
@@ -21,21 +17,17 @@ pub mod formats;
 mod frontier;
 pub mod history;
 pub mod id;
+#[doc(hidden)]
+pub mod internal;
 pub mod invariants;
 pub mod isolation;
 pub mod kafka;
 pub mod linearizability;
-#[doc(hidden)]
-pub mod masks;
 pub mod numbers;
 pub mod recorder;
 pub mod seed;
-#[doc(hidden)]
-pub mod sorting;
 pub mod spec;
 pub mod stream;
-#[doc(hidden)]
-pub mod testing;
 mod ties;
 pub mod time;
 pub mod verdict;

@@ -9,7 +9,7 @@
 use crate::consistency::sequential::{self, Ordering};
 pub use crate::frontier::BYTES_PER_STEP;
 use crate::history::{History, Outcome};
-use crate::sorting::sort_by_key;
+use crate::internal::sorting::sort_by_key;
 use crate::spec::Spec;
 use crate::spec::access::CollectionAccess;
 use crate::verdict::Violation;

@@ -19,8 +19,6 @@ pub mod access;
 pub mod counter;
 pub mod group;
 pub mod kv;
-#[doc(hidden)]
-pub mod kv_counter;
 pub mod kv_delete;
 pub mod map;
 pub mod object;

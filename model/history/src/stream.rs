@@ -395,8 +395,8 @@ impl<S: Spec> ObjectOps for StreamOps<S> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::internal::testing::history;
     use crate::spec::kv::PutGet;
-    use crate::testing::history;
 
     #[test]
     fn too_many_pending_operations_are_not_reported_as_a_spent_budget() {

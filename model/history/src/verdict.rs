@@ -1,7 +1,9 @@
 //! The result of judging a run: pass, fail or unknown. Unknown never counts as a pass.
 
 use crate::id::NodeId;
-use crate::masks::{find_masks, first_characters, is_same_name, may_be_same_name, without_digests};
+use crate::internal::masks::{
+    find_masks, first_characters, is_same_name, may_be_same_name, without_digests,
+};
 use crate::time::Time;
 
 /// The result of judging a run by one property.

@@ -1,12 +1,12 @@
 //! Tests of histories with deletes, for linearizability and each weaker model.
 
 use super::{ConsistencyFinding, ConsistencyModel, MODELS, check};
+use crate::internal::testing::{ParseAnswer, history};
 use crate::linearizability::{self, Finding};
 use crate::seed::{Draws, Seed};
 use crate::spec::Spec;
 use crate::spec::kv::PutGet;
 use crate::spec::kv_delete::PutGetDelete;
-use crate::testing::{ParseAnswer, history};
 
 /// Writes operations such as `c0 delete k1 -> ok`, which semicolons separate, one after the other.
 fn in_turn(operations: &str) -> String {

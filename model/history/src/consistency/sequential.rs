@@ -237,7 +237,7 @@ fn is_explained<S: Spec>(search: &mut SequentialSearch<'_, S>, budget: &mut u64)
             let (next, effect) = order[*at];
             search.step(next, effect)
         });
-        crate::allowance::count(before - *budget);
+        crate::internal::allowance::count(before - *budget);
         if *budget == 0 {
             return None;
         }

@@ -3,10 +3,10 @@
 use super::{ConsistencyFinding, ConsistencyModel, check};
 use crate::history::{History, Operation, Outcome};
 use crate::id::{ClientId, RequestId};
+use crate::internal::testing::{at, history};
 use crate::spec::kv::PutGet;
 use crate::spec::map::Map;
 use crate::spec::object::{Object, Op, Ret, Value};
-use crate::testing::{at, history};
 
 const BUDGET: u64 = 100_000;
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::anomaly::Indices;
-use crate::testing::{correct_history, workload_history};
+use crate::internal::testing::{correct_history, workload_history};
 
 #[track_caller]
 fn assert_verdicts(workload: Workload, options: Options, start: &str, endings: &[(&str, &str)]) {

@@ -52,7 +52,7 @@ impl<'a> Budget<'a> {
     pub(super) fn spend(&mut self, steps: usize) -> bool {
         let (reports, counted) = (self.used / PROGRESS_STEPS, self.used / STEPS_PER_ORDER_STEP);
         self.used += steps;
-        crate::allowance::count((self.used / STEPS_PER_ORDER_STEP - counted) as u64);
+        crate::internal::allowance::count((self.used / STEPS_PER_ORDER_STEP - counted) as u64);
         if let Some(progress) = self.progress.filter(|_| self.used / PROGRESS_STEPS > reports) {
             progress(self.used.min(self.total) as u64, self.total as u64);
         }

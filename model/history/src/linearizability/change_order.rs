@@ -46,7 +46,7 @@ pub(super) fn decide<S: Spec>(
     } else {
         let before = *budget;
         let fillers = order.search_gap_fillers(budget);
-        crate::allowance::count(before - *budget);
+        crate::internal::allowance::count(before - *budget);
         fillers
     };
     Some(match fillers {

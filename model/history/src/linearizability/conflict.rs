@@ -15,7 +15,7 @@ use super::final_reads::last_if_unanimous;
 use super::parts::{CheckedOp, ExpectedAnswer, NO_RETURN, checked_op, known_at};
 use crate::frontier::Cut;
 use crate::history::{History, Outcome};
-use crate::sorting::sort_by_key;
+use crate::internal::sorting::sort_by_key;
 use crate::spec::access::Hinted;
 use crate::spec::{RegisterAccess, Spec};
 use oracle::{KnownStart, Oracle};

@@ -9,7 +9,7 @@ use super::conflict::{Conflict, ConflictKind};
 use super::final_reads::Disagreement;
 use crate::history::{History, Operation, Outcome};
 use crate::id::{NodeId, join_nodes};
-use crate::sorting::sort_by_key;
+use crate::internal::sorting::sort_by_key;
 use crate::spec::access::{CounterAccess, Hinted};
 use crate::spec::{RegisterAccess, Spec};
 use crate::time::{Time, micros};

@@ -2,8 +2,8 @@
 
 use super::{Finding, check};
 use crate::history::History;
+use crate::internal::testing::{ParseAnswer, history};
 use crate::spec::{Spec, kv::PutGet, map::Map};
-use crate::testing::{ParseAnswer, history};
 use crate::verdict::{Failure, Violation};
 
 const BUDGET: u64 = 10_000;

@@ -4,7 +4,7 @@
 
 use super::{Finding, check_and_explain, decide_history};
 use crate::history::History;
-use crate::spec::kv_counter::{Op, WithCounters};
+use crate::internal::kv_counter::{Op, WithCounters};
 use crate::spec::workload::{self, AnyWorkload};
 use crate::spec::{Spec, kv, kv_delete};
 

@@ -49,7 +49,7 @@ pub(super) fn find_order<S: Spec>(
         None => counter::find_order(&counter_effects(part)?, spans, limit),
     };
     let steps = walked.work.saturating_sub(free) / WORK_PER_STEP;
-    crate::allowance::count(steps);
+    crate::internal::allowance::count(steps);
     *budget = budget.saturating_sub(steps);
     walked.order.filter(|order| explains(part, order))
 }

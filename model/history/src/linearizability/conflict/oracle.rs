@@ -8,7 +8,7 @@ use super::super::decide::{PartDecision, WantedResult, WindowStart, decide, deci
 use super::super::parts::{CheckedOp, ExpectedAnswer, NO_RETURN, known_at};
 use super::super::search::{Decision, Search};
 use super::super::transitions::RegisterTransitions;
-use crate::sorting::sort_by_key;
+use crate::internal::sorting::sort_by_key;
 use crate::spec::access::Hinted;
 use crate::spec::{RegisterAccess, Spec};
 use std::collections::BTreeSet;

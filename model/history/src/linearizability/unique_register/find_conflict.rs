@@ -9,7 +9,7 @@
 use super::super::parts::{CheckedOp, NO_RETURN, checked_op};
 use super::{Cluster, NONE, RegisterPart, RegisterVerdict, UniqueRegisters, sort_nearly_sorted};
 use crate::history::{History, Outcome};
-use crate::sorting::sort_by_key;
+use crate::internal::sorting::sort_by_key;
 use crate::spec::access::Hinted;
 use crate::spec::{RegisterAccess, Spec};
 

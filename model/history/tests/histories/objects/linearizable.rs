@@ -360,9 +360,9 @@ fn a_set_may_list_its_elements_in_any_order() {
 
 #[test]
 fn a_counter_without_a_value_is_zero() {
+    use schism_history::internal::kv_counter::Op::{Count, Increment};
+    use schism_history::internal::kv_counter::WithCounters;
     use schism_history::spec::kv::Answer;
-    use schism_history::spec::kv_counter::Op::{Count, Increment};
-    use schism_history::spec::kv_counter::WithCounters;
     use schism_history::spec::workload::{Counter, Op, Ret};
 
     assert!(is_allowed::<Counter>(&[], Op::Count(1), Ret::Value(None)));

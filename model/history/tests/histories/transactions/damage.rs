@@ -5,10 +5,10 @@ use super::explanations::verify;
 use super::{Txn, accesses, cases, is_ok, named, reads, survey, written};
 use schism_history::anomaly::{Finding, Indices};
 use schism_history::history::{History, Operation, Outcome};
+use schism_history::internal::testing::at;
 use schism_history::isolation::{Isolation, check_writes_kept, hint_at_lost_writes};
 use schism_history::seed::Draws;
 use schism_history::spec::workload::{Access, AnyWorkload, Op, Ret, State};
-use schism_history::testing::at;
 use schism_history::{ClientId, RequestId, Seed, Spec};
 use schism_test_scale::by_scale;
 

@@ -5,9 +5,9 @@ use super::explanations::{verify, weakest_level};
 use super::{Txn, accesses, cases, is_ok, named, reads, survey};
 use schism_history::anomaly::{Finding, Indices};
 use schism_history::history::{History, Operation, Outcome};
+use schism_history::internal::testing::at;
 use schism_history::isolation::{Isolation, Level, Order, report};
 use schism_history::spec::workload::{Access, AnyWorkload, Op, Ret, State};
-use schism_history::testing::at;
 use schism_history::{ClientId, RequestId, Seed, Spec};
 
 const ORDERS: [Order; 3] = [Order::Any, Order::Sessions, Order::RealTime];

@@ -4,10 +4,10 @@ use super::explanations::verify;
 use super::{named, survey};
 use schism_history::anomaly::{Anomaly, Finding, Indices};
 use schism_history::history::History;
+use schism_history::internal::testing::{correct_history, history};
 use schism_history::isolation::Level::*;
 use schism_history::isolation::{Isolation, Level, Options, check, report};
 use schism_history::spec::workload::{AnyWorkload, Workload};
-use schism_history::testing::{correct_history, history};
 use std::cell::Cell;
 
 /// Parses operations such as `1..2 c0 txn r k1 -> [5 6]`, which are separated by semicolons.

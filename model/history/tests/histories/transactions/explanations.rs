@@ -3,9 +3,9 @@
 use super::{Txn, accesses, is_ok, named, reads, written};
 use schism_history::anomaly::{Anomaly, Edge, Finding, Indices};
 use schism_history::history::{History, Operation, Outcome};
+use schism_history::internal::testing::at;
 use schism_history::isolation::{Isolation, Step, Survey};
 use schism_history::spec::workload::{Access, AnyWorkload, Op, Ret};
-use schism_history::testing::at;
 use schism_history::{ClientId, RequestId};
 
 /// The weakest level that forbids an anomaly.

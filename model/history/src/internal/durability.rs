@@ -8,8 +8,8 @@
 //! Each order of concurrent writes leaves another buffer. Most stores execute operations in the order of their
 //! invocations, so a first search tries only that order.
 
-use crate::allowance;
 use crate::history::{History, Moment, Outcome};
+use crate::internal::allowance;
 use crate::seed::Seed;
 use crate::spec::Spec;
 use crate::verdict::{Verdict, Violation};

@@ -1,12 +1,12 @@
 //! A key-value store that also has counters. A put that is applied twice in a row leaves the same value, but an
 //! increment does not.
 
-use super::access::{CounterAccess, Hinted, Hints};
-use super::kv::{Answer, PutGet, key};
-use super::kv_delete::{self, PutGetDelete};
-use super::{RegisterAccess, Spec};
 use crate::linearizability::instances::{self, Checker};
 use crate::seed::Draws;
+use crate::spec::access::{CounterAccess, Hinted, Hints};
+use crate::spec::kv::{Answer, PutGet, key};
+use crate::spec::kv_delete::{self, PutGetDelete};
+use crate::spec::{RegisterAccess, Spec};
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::ops::Range;

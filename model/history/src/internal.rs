@@ -1,0 +1,9 @@
+//! For the other crates of Schism. Any release may change it.
+
+pub mod allowance;
+pub mod durability;
+pub mod kv_counter;
+pub mod masks;
+pub mod read_back;
+pub mod sorting;
+pub mod testing;
