@@ -11,7 +11,7 @@ use openraft::entry::RaftPayload;
 use openraft::{
     CommittedLeaderId, LogId, Membership, RaftLogId, RaftTypeConfig, StoredMembership, Vote,
 };
-use schism::seed::StableHasher;
+use schism_history::internal::hasher::StableHasher;
 use schism::{Fact, NodeId, RequestId};
 use schism_files::Operation;
 use schism_reference::fact;

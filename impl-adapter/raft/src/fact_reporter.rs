@@ -12,7 +12,7 @@
 use crate::state_machine::Command;
 use ::raft::eraftpb::{Entry, Message, MessageType};
 use schism::fact::ProtocolMessage;
-use schism::seed::StableHasher;
+use schism_history::internal::hasher::StableHasher;
 use schism::{Fact, Io, Node, NodeId};
 use schism_reference::fact;
 use std::hash::Hasher;

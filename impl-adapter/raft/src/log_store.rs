@@ -11,7 +11,7 @@ use ::raft::util::limit_size;
 use ::raft::{Error, GetEntriesContext, RaftState, Result, Storage, StorageError};
 use protobuf::{Message, ProtobufEnum};
 use schism::durable_log::{Contents, DurableLog, HardState, LogFormat, Position, SnapshotSummary};
-use schism::seed::StableHasher;
+use schism_history::internal::hasher::StableHasher;
 use schism_reference::fact;
 use std::cell::Cell;
 use std::hash::Hasher;

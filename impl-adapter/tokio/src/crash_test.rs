@@ -12,7 +12,7 @@ use schism::spec::{MakeSequence, Spec};
 use schism::values::Json;
 use schism::verdict::Verdict;
 use schism::{Check, Nemesis, Property, RequestId};
-use schism_history::durability;
+use schism_history::internal::durability;
 use schism_linux_kernel::{Machine, Output, guest};
 use schism_linux_types::FOLDER;
 use schism_recording::observation::Observation;

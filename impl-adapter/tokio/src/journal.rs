@@ -1,8 +1,9 @@
 //! The progress of a crash test. The simulator keeps it outside of the node's disk, so that each incarnation knows
 //! which states the store may have.
 
-use schism::verdict::{Violation, message_pattern};
-use schism_history::durability::{Loss, PROPERTY};
+use schism::verdict::Violation;
+use schism_history::internal::failure_name::message_pattern;
+use schism_history::internal::durability::{Loss, PROPERTY};
 use serde::{Deserialize, Serialize};
 
 /// The transitions of a case that the store may still have.

@@ -317,7 +317,7 @@ fn add_differences(
     if let Some(failure) = &saved.failure
         && !properties.contains(&failure.property)
         && !is_checked_by_programs(saved)
-        && failure.wide_clause() != schism::verdict::DENIED_WARNING
+        && failure.wide_clause() != schism_history::internal::failure_name::DENIED_WARNING
         && matches!(output.replayed, ReplayResult::OtherFailure(_))
     {
         let known = properties.join(", ");

@@ -3,11 +3,11 @@
 
 use crate::anomaly::{Anomaly, Finding, Names};
 use crate::history::{History, Operation, Outcome};
+use crate::internal::failure_name::{LOST_ELEMENT, STALE_READ};
 use crate::invariants::{self, Options};
 use crate::spec::Spec;
 use crate::spec::workload::{AnyWorkload, Op, Ret, Workload};
 use crate::ties::check_with_views;
-use crate::verdict::{LOST_ELEMENT, STALE_READ};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The rule that [`check`] applies to a set.

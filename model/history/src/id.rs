@@ -105,14 +105,3 @@ impl From<RequestId> for u64 {
         u64::from(id.client.0) << 32 | u64::from(id.number)
     }
 }
-
-/// A list as text: `n1`, `n1 and n2`, `n1, n2 and n3`.
-#[doc(hidden)]
-pub fn join_nodes(nodes: impl IntoIterator<Item = NodeId>) -> String {
-    let names: Vec<String> = nodes.into_iter().map(|node| node.to_string()).collect();
-    match &names[..] {
-        [] => "no node".to_owned(),
-        [one] => one.clone(),
-        [most @ .., last] => format!("{} and {last}", most.join(", ")),
-    }
-}

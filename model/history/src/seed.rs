@@ -6,6 +6,7 @@
 //! draw keyed by its cause changes only if the cause does. The mixing functions are written out
 //! here because saved schedules must keep their meaning with every later version of every library.
 
+use crate::internal::hasher::StableHasher;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
@@ -31,7 +32,7 @@ impl Seed {
     #[inline]
     #[must_use]
     pub fn fork_by_hash(self, key: impl Hash) -> Seed {
-        let mut hasher = StableHasher(self.0);
+        let mut hasher = StableHasher::new(self.0);
         key.hash(&mut hasher);
         Seed(hasher.finish())
     }
@@ -136,62 +137,6 @@ impl fmt::Display for Ratio {
     }
 }
 
-/// A hasher whose result depends only on the hashed data: not on the process, the machine's word
-/// size, or the version of a library.
-#[derive(Clone, Copy, Default, Debug)]
-pub struct StableHasher(u64);
-
-impl StableHasher {
-    /// Creates a hasher that starts from `seed`.
-    #[must_use]
-    pub const fn new(seed: u64) -> StableHasher {
-        StableHasher(seed)
-    }
-
-    /// Hashes one word.
-    #[inline]
-    pub const fn write_word(&mut self, word: u64) {
-        self.0 = mix(self.0, word);
-    }
-}
-
-impl Hasher for StableHasher {
-    #[inline]
-    fn finish(&self) -> u64 {
-        self.0
-    }
-    #[inline]
-    fn write(&mut self, bytes: &[u8]) {
-        let (words, rest) = bytes.as_chunks();
-        for word in words {
-            self.write_word(u64::from_le_bytes(*word));
-        }
-        let mut word = [0; 8];
-        word[..rest.len()].copy_from_slice(rest);
-        self.write_word(u64::from_le_bytes(word) ^ ((bytes.len() as u64) << 56));
-    }
-    #[inline]
-    fn write_u8(&mut self, n: u8) {
-        self.write_word(u64::from(n));
-    }
-    #[inline]
-    fn write_u16(&mut self, n: u16) {
-        self.write_word(u64::from(n));
-    }
-    #[inline]
-    fn write_u32(&mut self, n: u32) {
-        self.write_word(u64::from(n));
-    }
-    #[inline]
-    fn write_u64(&mut self, n: u64) {
-        self.write_word(n);
-    }
-    #[inline]
-    fn write_usize(&mut self, n: usize) {
-        self.write_word(n as u64);
-    }
-}
-
 const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// The finaliser of `SplitMix64`: every input bit affects every output bit.
@@ -203,7 +148,7 @@ const fn finish(mut z: u64) -> u64 {
 }
 
 #[inline]
-const fn mix(a: u64, b: u64) -> u64 {
+pub(crate) const fn mix(a: u64, b: u64) -> u64 {
     finish(a.wrapping_add(GOLDEN) ^ b.wrapping_mul(0xd134_2543_de82_ef95))
 }
 

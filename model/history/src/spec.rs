@@ -6,6 +6,7 @@
 
 use crate::history::{History, Outcome};
 use crate::id::ClientId;
+use crate::internal::bounds::{OperationHint, ResponseHint};
 use crate::linearizability::instances::Checker;
 use crate::seed::{Draws, Seed};
 use access::Hints;
@@ -26,32 +27,7 @@ pub mod stream;
 pub mod workload;
 
 /// See [`Spec::MAKE_SEQUENCE`].
-#[doc(hidden)]
 pub type MakeSequence<Op> = fn(&mut [Op], Seed);
-
-/// Repeats bounds of [`Spec::Op`], so that the compiler names the wrapper that meets them.
-#[doc(hidden)]
-#[diagnostic::on_unimplemented(
-    message = "`{Self}` cannot be an operation: it needs `Display`, `FromStr`, `PartialEq` and `Hash`",
-    label = "use `schism::values::Json<{Self}>`",
-    note = "`Json` needs Schism's feature `serde`, and `Serialize` and `Deserialize` for `{Self}`",
-    note = "use `Sampled<Json<{Self}>>` if a proptest strategy generates the operations"
-)]
-pub trait OperationHint: Display + FromStr + PartialEq + Hash {}
-
-#[diagnostic::do_not_recommend]
-impl<T: Display + FromStr + PartialEq + Hash> OperationHint for T {}
-
-/// Repeats a bound of [`Spec::Ret`], so that the compiler names the wrapper that meets it.
-#[doc(hidden)]
-#[diagnostic::on_unimplemented(
-    message = "`{Self}` cannot be a response: it needs `Display`",
-    label = "use `schism::values::Response<{Self}>`, which prints with `Debug`"
-)]
-pub trait ResponseHint: Display {}
-
-#[diagnostic::do_not_recommend]
-impl<T: Display> ResponseHint for T {}
 
 /// A sequential object: its state, its operations, and what each of them answers.
 ///
@@ -124,14 +100,12 @@ pub trait Spec: Sized + 'static {
     fn apply(state: &mut Self::State, op: &Self::Op) -> Self::Ret;
 
     /// Whether two answers to `op` mean the same, such as the elements of a set in different orders.
-    #[doc(hidden)]
     #[inline]
     fn is_same_answer(_op: &Self::Op, one: &Self::Ret, other: &Self::Ret) -> bool {
         one == other
     }
 
     /// Whether [`Spec::apply`] says what operations do. If not, no property may call it.
-    #[doc(hidden)]
     const HAS_MODEL: bool = true;
 
     /// Whether the object is nondeterministic: an operation may have other results than that of
@@ -181,7 +155,6 @@ pub trait Spec: Sized + 'static {
     const CHECKER: Checker<Self> = Checker::OWN;
 
     /// The effect of an operation on a counter, if its part of the object is one.
-    #[doc(hidden)]
     fn counter_access(_op: &Self::Op, _ret: Option<&Self::Ret>) -> Option<access::CounterAccess> {
         None
     }
@@ -192,30 +165,25 @@ pub trait Spec: Sized + 'static {
 
     /// Changes the generated operations of a case so that each fits the state that those before it leave. It
     /// also gets the seed of the case.
-    #[doc(hidden)]
     const MAKE_SEQUENCE: Option<MakeSequence<Self::Op>> = None;
 
     /// Gives an operation the seed of its case, if the initial state depends on that.
-    #[doc(hidden)]
     #[inline]
     fn bind_to_case(op: Self::Op, _seed: Seed) -> Self::Op {
         op
     }
 
     /// The initial state of the case with this seed, if cases differ in that.
-    #[doc(hidden)]
     fn describe_initial_state(_seed: Seed) -> Option<String> {
         None
     }
 
     /// A sentence about the states that no case can have.
-    #[doc(hidden)]
     fn untested_states() -> Option<String> {
         None
     }
 
     /// For each part, its state after the acknowledged writes in the order of their responses, and the last of these.
-    #[doc(hidden)]
     fn describe_states(history: &History<Self>) -> Vec<String> {
         let acknowledged = history
             .operations

@@ -57,27 +57,10 @@ pub const fn micros(span: Duration) -> u64 {
     span.as_secs().saturating_mul(1_000_000).saturating_add(span.subsec_micros() as u64)
 }
 
-/// Prints microseconds as schedules write durations: in the largest unit that needs no fraction,
-/// such as `150ms`.
-#[derive(Clone, Copy, Debug)]
-pub struct DurationText(
-    /// The number of microseconds.
-    pub u64,
-);
-
-impl fmt::Display for DurationText {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0 {
-            us if us % 1_000_000 == 0 && us != 0 => write!(f, "{}s", us / 1_000_000),
-            us if us % 1_000 == 0 => write!(f, "{}ms", us / 1_000),
-            us => write!(f, "{us}us"),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::internal::text::DurationText;
 
     #[test]
     fn times_read_as_seconds_and_durations_in_their_largest_whole_unit() {

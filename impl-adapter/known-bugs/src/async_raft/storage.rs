@@ -10,7 +10,7 @@ use async_raft::raft::{Entry, EntryPayload, MembershipConfig};
 use async_raft::storage::{CurrentSnapshotData, HardState, InitialState, RaftStorage};
 use async_raft::{AppData, AppDataResponse, NodeId};
 use async_trait::async_trait;
-use schism::seed::StableHasher;
+use schism_history::internal::hasher::StableHasher;
 use schism_reference::fact;
 use schism_reference::fact::Fact;
 use serde::{Deserialize, Serialize};

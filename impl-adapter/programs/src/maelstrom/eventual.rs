@@ -5,7 +5,7 @@ use super::workload::{Workload, WrongAnswer, final_answers};
 use schism::NodeId;
 use schism::history::{History, Operation, Outcome};
 use schism::spec::workload::{self, AnyWorkload, Op};
-use schism::verdict::LOST_ELEMENT;
+use schism_history::internal::failure_name::LOST_ELEMENT;
 use schism_history::anomaly::{Finding, Names};
 use schism_history::eventual::{self, NO_SUM};
 

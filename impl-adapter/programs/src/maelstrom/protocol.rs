@@ -2,7 +2,8 @@
 
 use super::{MaelstromNode, Workload};
 use crate::output::last_words_of;
-use schism::verdict::{Failure, NODE_EXIT, Verdict, Violation};
+use schism::verdict::{Failure, Verdict, Violation};
+use schism_history::internal::failure_name::NODE_EXIT;
 use schism_core::secrets::{Secrets, without_digests};
 use schism_linux_node::Defect;
 use schism_properties::judge::Property;

@@ -1,7 +1,7 @@
 //! Describes a program that has ended by itself, in the same words for both kinds of time.
 
 use crate::output::last_lines_of;
-use schism::verdict::NODE_EXIT;
+use schism_history::internal::failure_name::NODE_EXIT;
 use schism_real_time::runner::program_watch::START_MARK;
 use schism_real_time::runner::state::Clause;
 use std::fmt::Display;

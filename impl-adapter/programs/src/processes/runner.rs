@@ -16,7 +16,7 @@ use schism::history::History;
 use schism::internal::{External, FaultSupport, Runner, TimeRequest};
 use schism::seed::Draws;
 use schism::spec::kv::PutGet;
-use schism::spec::kv_counter::WithCounters;
+use schism_history::internal::kv_counter::WithCounters;
 use schism::spec::kv_delete::PutGetDelete;
 use schism::spec::stream::Stream;
 use schism::spec::workload::AnyWorkload;

@@ -3,7 +3,7 @@
 use super::{NodeSpec, Role, RoleKeys, SystemKeys, Topology};
 use crate::sources::read_text;
 use crate::template::Template;
-use schism::verdict::{FATAL_LINE, LOST_WRITE_OF_WRITER, NOT_HEALTHY};
+use schism_history::internal::failure_name::{FATAL_LINE, LOST_WRITE_OF_WRITER, NOT_HEALTHY};
 use schism::{Fact, Node};
 use schism_core::secrets::{Secrets, is_secret_name, is_secret_setting, secret_parts};
 use schism_recording::trace::{Detector, ProgramRemarks, Trace};
@@ -134,7 +134,7 @@ impl Topology {
         for (name, members) in self.named_groups(self.nodes).filter(|_| self.has_named_roles()) {
             lines.push((
                 "group",
-                format!("{name}: {}", schism_history::id::join_nodes(members.iter())),
+                format!("{name}: {}", schism_history::internal::text::join_nodes(members.iter())),
             ));
         }
         lines.extend(self.source.client_keys().describe_clients(&self.source.keys));

@@ -2,7 +2,8 @@
 
 use crate::schedule::{excerpt, is_role, parse_duration, unknown_word};
 use schism_history::error::Error;
-use schism_history::time::{DurationText, micros};
+use schism_history::internal::text::DurationText;
+use schism_history::time::micros;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;

@@ -90,7 +90,7 @@ pub fn format_value(value: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_history::testing::at;
+    use schism_history::internal::testing::at;
 
     #[test]
     fn only_changes_are_recorded_and_nodes_that_go_down_lose_their_values() {

@@ -9,10 +9,10 @@ mod tests;
 
 use forms::{declared_secrets, printed_secrets};
 pub use forms::{is_secret_name, is_secret_setting};
-use schism_history::masks::{find_masks, mask_of_declared};
-pub use schism_history::masks::{mask_of_value, mask_of_words, without_digests};
-pub use schism_history::verdict::MASK;
-use schism_history::verdict::message_pattern;
+use schism_history::internal::masks::{find_masks, mask_of_declared};
+pub use schism_history::internal::masks::{mask_of_value, mask_of_words, without_digests};
+pub use schism_history::internal::failure_name::MASK;
+use schism_history::internal::failure_name::message_pattern;
 use std::fmt::Write as _;
 use std::ops::Range;
 
@@ -80,7 +80,7 @@ impl Secrets {
             secrets.extend(spellings(value).map(|value| Known { value, name: name.to_owned() }));
         }
         // A secret can contain a shorter one.
-        schism_history::sorting::sort_by_key(&mut secrets, |it| {
+        schism_history::internal::sorting::sort_by_key(&mut secrets, |it| {
             (std::cmp::Reverse(it.value.len()), it.value.clone(), it.name.clone())
         });
         secrets.dedup_by(|one, other| one.value == other.value);
@@ -354,7 +354,7 @@ fn replace(text: &mut String, mut places: Vec<Place<'_>>, mask_of: Option<fn(&st
             && text[range.clone()].split('/').all(|segment| segment == "*");
         !masks.get(first).is_some_and(is_mask) && !is_wildcard
     });
-    schism_history::sorting::sort_by_key(&mut places, |it| {
+    schism_history::internal::sorting::sort_by_key(&mut places, |it| {
         (it.range.start, std::cmp::Reverse(it.range.end))
     });
     let (mut masked, mut end, mut rest) = (String::new(), 0, &places[..]);

@@ -2,7 +2,7 @@
 //! so the same code checks simulated nodes, real ones and the states of an exhaustive search.
 
 use schism_core::node::Node;
-pub use schism_history::id::join_nodes;
+pub use schism_history::internal::text::join_nodes;
 use schism_history::verdict::Verdict;
 use schism_recording::observation::Observation;
 

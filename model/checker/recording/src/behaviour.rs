@@ -19,7 +19,7 @@ use crate::trace::Trace;
 use schism_core::node::{Node, Role};
 use schism_history::history::Outcome;
 use schism_history::id::NodeId;
-use schism_history::seed::StableHasher;
+use schism_history::internal::hasher::StableHasher;
 use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
 use std::mem::discriminant;

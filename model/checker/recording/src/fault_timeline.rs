@@ -7,7 +7,7 @@
 use schism_core::fault::FaultKind;
 use schism_history::history::{History, Operation, Outcome};
 use schism_history::id::NodeId;
-use schism_history::sorting::sort_by_key;
+use schism_history::internal::sorting::sort_by_key;
 use schism_history::spec::Spec;
 use schism_history::time::Time;
 use std::cmp::Reverse;

@@ -185,7 +185,7 @@ pub fn parse_scrape(text: &str) -> Result<Scrape, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use schism_history::testing::at;
+    use schism_history::internal::testing::at;
 
     #[test]
     fn a_value_that_is_not_finite_is_above_every_limit_or_an_error() {

@@ -9,7 +9,7 @@ use schism_history::id::ClientId;
 use schism_history::seed::Draws;
 use schism_history::spec::access::Hints;
 use schism_history::spec::kv::PutGet;
-use schism_history::spec::kv_counter::WithCounters;
+use schism_history::internal::kv_counter::WithCounters;
 use schism_history::spec::kv_delete::PutGetDelete;
 use schism_history::spec::workload::AnyWorkload;
 use schism_history::spec::{RegisterAccess, Spec};

@@ -214,7 +214,7 @@ fn read_text(path: &Path) -> Result<String, String> {
 /// schedule.
 #[must_use]
 pub fn failure_path(folder: &Path, target: &str, schedule: &str) -> PathBuf {
-    let mut hasher = schism_history::seed::StableHasher::new(1);
+    let mut hasher = schism_history::internal::hasher::StableHasher::new(1);
     std::hash::Hasher::write(&mut hasher, schedule.as_bytes());
     let digest = std::hash::Hasher::finish(&hasher) as u32;
     folder.join(folder_name(target)).join(format!("{digest:08x}.{EXTENSION}"))

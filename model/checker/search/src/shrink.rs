@@ -10,7 +10,7 @@
 use schism_core::fault::Nemesis;
 use schism_core::schedule::{Action, Schedule, Step};
 use schism_history::id::NodeId;
-use schism_history::seed::StableHasher;
+use schism_history::internal::hasher::StableHasher;
 use schism_history::time::Time;
 use schism_recording::trace::{NoiseFault, StepRecord};
 use std::collections::BTreeSet;

@@ -16,7 +16,7 @@ use schism_history::id::NodeId;
 use schism_recording::behaviour::{Entry, Topic};
 use schism_recording::missed_claim::{Miss, MissedClaim};
 
-use schism_history::id::join_nodes;
+use schism_history::internal::text::join_nodes;
 use schism_history::time::Time;
 use schism_recording::trace::{End, EventKind};
 use std::collections::BTreeSet;

@@ -14,7 +14,7 @@ use schism_core::node::{Event, Node};
 use schism_history::history::Outcome;
 use schism_history::id::{ClientId, NodeId, RequestId};
 use schism_history::seed::Seed;
-use schism_history::sorting::sort;
+use schism_history::internal::sorting::sort;
 use schism_history::spec::Spec;
 use schism_history::time::Time;
 use schism_recording::trace::EventKind;

@@ -12,7 +12,7 @@ use schism_core::node::Node;
 use schism_history::history::{History, Outcome};
 use schism_history::id::{NodeId, SyncToken, TimerId};
 use schism_history::seed::Seed;
-use schism_history::sorting::sort_by_key;
+use schism_history::internal::sorting::sort_by_key;
 use schism_history::time::Time;
 use schism_recording::landmark::Cause;
 use std::cmp::Reverse;

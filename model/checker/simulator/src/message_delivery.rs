@@ -15,7 +15,7 @@ use schism_core::node::{Event, Node};
 use schism_core::sabotage::Sabotage;
 use schism_history::id::NodeId;
 use schism_history::seed::Seed;
-use schism_history::sorting::sort_by_key;
+use schism_history::internal::sorting::sort_by_key;
 use schism_history::time::{Time, micros};
 use schism_recording::trace::{EventKind, LossCause, MessageFault, NoiseFault};
 use std::time::Duration;

@@ -8,7 +8,7 @@ use schism_core::fault::{FaultKind, LinkFault};
 use schism_core::schedule::{Noise, Timing};
 use schism_history::id::NodeId;
 use schism_history::seed::Seed;
-use schism_history::sorting::{sort, sort_by_key};
+use schism_history::internal::sorting::{sort, sort_by_key};
 use schism_history::time::{Time, micros};
 use schism_recording::trace::{LinkCount, LossCause, MessageFault};
 use std::collections::BTreeMap;

@@ -8,7 +8,7 @@ use schism_core::fault::Target;
 use schism_core::node::Node;
 use schism_core::schedule::Action;
 use schism_history::id::NodeId;
-use schism_history::id::join_nodes;
+use schism_history::internal::text::join_nodes;
 use schism_history::time::{Time, micros};
 use schism_reference::fact::{Config, Fact, FactRecord, NodeSet};
 use std::collections::BTreeMap;

@@ -9,7 +9,7 @@ use schism_core::node::Node;
 use schism_core::schedule::Schedule;
 use schism_history::id::NodeId;
 use schism_history::seed::Seed;
-use schism_history::sorting::sort;
+use schism_history::internal::sorting::sort;
 use schism_history::time::Time;
 use schism_recording::trace::{End, Trace};
 use schism_reference::fact::{Fact, ProtocolMessage};

@@ -9,9 +9,9 @@
 use super::{ConsistencyFinding, ConsistencyViolation, Sessions, session};
 use crate::frontier::COMPARISONS_PER_STEP;
 use crate::history::{History, Operation, Outcome};
+use crate::internal::hasher::StableHasher;
 use crate::linearizability::is_linearizable;
 use crate::linearizability::parts::{CheckedOp, checked_op};
-use crate::seed::StableHasher;
 use crate::spec::access::Hinted;
 use crate::spec::{RegisterAccess, Spec};
 use std::borrow::Cow;

@@ -1,6 +1,6 @@
 //! A set of configurations. Those that add nothing to another one are left out.
 
-use crate::seed::StableHasher;
+use crate::internal::hasher::StableHasher;
 use std::hash::{Hash, Hasher};
 
 /// A possible state, the slots whose operations have taken effect in it, and the last of these in

@@ -25,7 +25,6 @@ pub fn within_steps<T>(steps: u64, judge: impl FnOnce() -> T) -> Option<T> {
 }
 
 /// Like [`within_steps`], but always returns the result. Its verdicts count only if the flag is true.
-#[doc(hidden)]
 pub fn try_within_steps<T>(steps: u64, judge: impl FnOnce() -> T) -> (T, bool) {
     let inner = steps.min(STEPS_LEFT.get());
     let _restore = Restore(STEPS_LEFT.replace(inner) - inner);
@@ -48,7 +47,6 @@ pub(crate) fn count(steps: u64) {
 }
 
 /// Returns the number of steps that this thread has taken since the last call.
-#[doc(hidden)]
 #[must_use]
 pub fn drain_step_count() -> u64 {
     STEPS_COUNTED.take()

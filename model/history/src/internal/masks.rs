@@ -5,8 +5,8 @@
 //! and says nothing about the value. `***(bcdf)` has the digest of a value that only its form gave away. Earlier
 //! releases saved `***` without a digest, or the value itself.
 
+use crate::internal::failure_name::MASK;
 use crate::seed::Seed;
-use crate::verdict::MASK;
 use std::collections::BTreeSet;
 use std::ops::Range;
 

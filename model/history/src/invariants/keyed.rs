@@ -4,9 +4,9 @@
 use super::Checker;
 use crate::anomaly::{Finding, join_some};
 use crate::history::Outcome;
+use crate::internal::failure_name::{LOST_ELEMENT, STALE_READ};
 use crate::spec::Spec;
 use crate::spec::workload::{AnyWorkload, Op, Ret};
-use crate::verdict::{LOST_ELEMENT, STALE_READ};
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 use std::ops::RangeInclusive;

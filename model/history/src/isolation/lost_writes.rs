@@ -8,9 +8,9 @@ use super::versions::{Versions, Write, accesses, answers, describe_ill_formed, i
 use super::wording::{Draft, ReadStep};
 use crate::anomaly::{Finding, Names, join_some};
 use crate::history::{History, Operation, Outcome};
+use crate::internal::failure_name::{LOST_APPEND, LOST_TRANSACTION_WRITE, STALE_READ};
 use crate::numbers::format_count;
 use crate::spec::workload::{Access, AnyWorkload};
-use crate::verdict::{LOST_APPEND, LOST_TRANSACTION_WRITE, STALE_READ};
 use std::collections::{BTreeMap, BTreeSet};
 
 const RULE: &str = "every acknowledged write is found after all faults, unless it was overwritten";

@@ -8,14 +8,14 @@ use super::Refutation;
 use super::conflict::{Conflict, ConflictKind};
 use super::final_reads::Disagreement;
 use crate::history::{History, Operation, Outcome};
-use crate::id::{NodeId, join_nodes};
+use crate::id::NodeId;
+use crate::internal::failure_name::{DIRTY_READ, LOST_WRITE, NO_ORDER, NODES_DIFFER, STALE_READ};
 use crate::internal::sorting::sort_by_key;
+use crate::internal::text::join_nodes;
 use crate::spec::access::{CounterAccess, Hinted};
 use crate::spec::{RegisterAccess, Spec};
 use crate::time::{Time, micros};
-use crate::verdict::{
-    DIRTY_READ, Failure, LOST_WRITE, NO_ORDER, NODES_DIFFER, STALE_READ, Violation,
-};
+use crate::verdict::{Failure, Violation};
 use std::fmt::Display;
 
 /// The name of the property in verdicts.

@@ -16,7 +16,7 @@ use super::parts::CheckedOp;
 use crate::frontier::{
     BYTES_PER_STEP, COMPARISONS_PER_STEP, COPIED_BYTES_PER_STEP, Progress, spend,
 };
-use crate::seed::StableHasher;
+use crate::internal::hasher::StableHasher;
 use crate::spec::Spec;
 use std::hash::{Hash, Hasher};
 

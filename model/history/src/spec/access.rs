@@ -21,7 +21,6 @@ pub enum RegisterAccess {
 
 /// The effect of an operation on a counter that begins at 0, or its possible effect if the answer is
 /// unknown.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CounterAccess {
     /// It added this number, and its answer does not depend on the sum.

@@ -142,7 +142,7 @@ impl FromStr for Op {
 }
 
 /// Parses a key as it is written in schedules: `k1`.
-pub(super) fn key(word: &str) -> Result<u64, String> {
+pub(crate) fn key(word: &str) -> Result<u64, String> {
     word.strip_prefix('k')
         .and_then(|digits| digits.parse().ok())
         .ok_or_else(|| format!("expected a key such as k1, found `{word}`"))

@@ -7,9 +7,10 @@
 
 use super::access::{CollectionAccess, CounterAccess, Hints, RemovalOrder};
 use super::{RegisterAccess, Spec};
+use crate::internal::hasher::StableHasher;
 #[cfg(feature = "formats")]
 use crate::linearizability::instances::{self, Checker};
-use crate::seed::{Draws, StableHasher};
+use crate::seed::Draws;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 use std::hash::{Hash, Hasher};

@@ -15,7 +15,7 @@ use crate::raft::{Action, Body, Bounds, Message, Raft, Role, State};
 use crate::symmetry::RenameNodes;
 use schism::internal::CoverageModel;
 use schism_history::id::NodeId;
-use schism_history::seed::StableHasher;
+use schism_history::internal::hasher::StableHasher;
 use schism_reference::fact::{Fact, FactRecord, ProtocolMessage};
 use schism_report::explain::{format_number, join_lines};
 

@@ -8,7 +8,7 @@ use super::{INDEX_MAX, LogChecker, NodeRecord};
 use crate::clause::{CheckResult, Clause, Contradiction, Refusal};
 use crate::fact::{Entry, Fact, FactRecord, NodeSet};
 use schism_history::id::{ClientId, NodeId, RequestId};
-use schism_history::seed::StableHasher;
+use schism_history::internal::hasher::StableHasher;
 use schism_history::time::Time;
 use std::hash::Hash;
 

@@ -12,7 +12,7 @@ use super::{INDEX_MAX, LogChecker, NodeRecord};
 use crate::clause::{CheckResult, Clause, Contradiction};
 use crate::fact::{Config, FactRecord, NodeSet};
 use schism_history::id::NodeId;
-use schism_history::seed::StableHasher;
+use schism_history::internal::hasher::StableHasher;
 use schism_history::time::Time;
 use std::hash::Hash;
 

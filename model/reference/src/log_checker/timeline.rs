@@ -9,7 +9,7 @@ use super::{LogChecker, NodeRecord, PersistentLogChecker};
 use crate::clause::Refusal;
 use crate::fact::FactRecord;
 use schism_history::id::NodeId;
-use schism_history::seed::StableHasher;
+use schism_history::internal::hasher::StableHasher;
 use std::fmt::Write;
 use std::hash::{Hash, Hasher};
 

@@ -2,7 +2,7 @@
 
 use super::records::{read_numbers, write_numbers};
 use crate::fact::{self, Config, NodeSet};
-use crate::seed::StableHasher;
+use schism_history::internal::hasher::StableHasher;
 use crate::{Fact, RequestId};
 use std::hash::Hasher;
 

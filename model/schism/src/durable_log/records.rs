@@ -4,7 +4,7 @@
 
 use super::{Contents, HardState, LogFormat, Position};
 use crate::NodeId;
-use crate::seed::StableHasher;
+use schism_history::internal::hasher::StableHasher;
 use std::hash::Hasher;
 
 /// The first byte of a record.

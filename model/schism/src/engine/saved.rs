@@ -20,7 +20,7 @@ use schism_core::campaign;
 use schism_core::fault::FaultKind;
 use schism_core::schedule::Schedule;
 use schism_history::error::Error;
-use schism_history::sorting::sort_by_key;
+use schism_history::internal::sorting::sort_by_key;
 use schism_history::verdict::{Failure, Violation};
 use schism_report::explain::ReportTopic;
 use schism_search::any_node::{AnyNode, AnyOp};

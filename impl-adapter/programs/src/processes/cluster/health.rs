@@ -6,7 +6,7 @@ use super::observer::Check;
 use super::{Hosts, ProcessCluster, READY_POLL, listens};
 use crate::processes::command_result::within_time_limit;
 use schism::NodeId;
-use schism::verdict::NOT_HEALTHY;
+use schism_history::internal::failure_name::NOT_HEALTHY;
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::quiesce::run_for;
 use schism_real_time::runner::state::{Clause, NodeState};

@@ -6,7 +6,7 @@
 use super::{Change, Hosts, ProcessCluster};
 use crate::processes::system::Role;
 use schism::NodeId;
-use schism::verdict::UPGRADE_JOB_FAILS;
+use schism_history::internal::failure_name::UPGRADE_JOB_FAILS;
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::state::Clause;
 use schism_recording::trace::EventKind;

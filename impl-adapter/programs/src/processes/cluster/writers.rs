@@ -11,7 +11,7 @@ use crate::{Task, lock};
 use schism::history::Outcome;
 use schism::spec::kv::Answer;
 use schism::spec::kv_delete::{Delete, Get, Put, PutGetDelete};
-use schism::verdict::LOST_WRITE_OF_WRITER;
+use schism_history::internal::failure_name::LOST_WRITE_OF_WRITER;
 use schism::{NodeId, Spec, Time};
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::quiesce::{PROBE_PAUSE, run_for};

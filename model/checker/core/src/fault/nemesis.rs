@@ -7,7 +7,8 @@ use super::{
     DamageKind, DiskFault, FilePattern, HostFault, LINK_RESETS, NamedNode, is_version_change,
 };
 use schism_history::id::NodeId;
-use schism_history::time::{DurationText, micros};
+use schism_history::internal::text::DurationText;
+use schism_history::time::micros;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::RangeInclusive;

@@ -2,7 +2,8 @@
 
 use schism_history::id::NodeId;
 use schism_history::seed::Draws;
-use schism_history::time::{DurationText, Time, micros};
+use schism_history::internal::text::DurationText;
+use schism_history::time::{Time, micros};
 use std::fmt;
 use std::time::Duration;
 

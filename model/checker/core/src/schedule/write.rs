@@ -9,7 +9,8 @@ use crate::fault::{
     ManualStep, ReplyLoss, Target,
 };
 use crate::schedule::{Action, Anchor, Schedule, Step, Timing, When};
-use schism_history::time::{DurationText, micros};
+use schism_history::internal::text::DurationText;
+use schism_history::time::micros;
 use std::fmt::{self, Display, Write};
 use std::time::Duration;
 

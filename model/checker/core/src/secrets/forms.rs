@@ -3,7 +3,7 @@
 //! A secret that a file declares is then hidden in all texts, so only reliable forms count there. Output is searched
 //! for more forms, since a mistake costs only one word of it.
 
-use schism_history::masks::WORD_MAX;
+use schism_history::internal::masks::WORD_MAX;
 use std::ops::Range;
 
 /// A name that contains one of these is that of a secret.

@@ -91,7 +91,7 @@ fn client_requests<N: Node>(observation: &Observation<'_, N>) -> Vec<Request> {
         },
     });
     let mut requests: Vec<Request> = requests.collect();
-    schism_history::sorting::sort_by_key(&mut requests, |request| request.span.from);
+    schism_history::internal::sorting::sort_by_key(&mut requests, |request| request.span.from);
     requests
 }
 

@@ -6,7 +6,8 @@ use schism_history::history::{History, Moment, Operation, Outcome};
 use schism_history::id::{ClientId, RequestId};
 use schism_history::linearizability::{self, Finding};
 use schism_history::spec::Spec;
-use schism_history::verdict::{BACKUP_LACKS_WRITE, Failure, Verdict, Violation};
+use schism_history::internal::failure_name::BACKUP_LACKS_WRITE;
+use schism_history::verdict::{Failure, Verdict, Violation};
 use schism_recording::observation::Observation;
 use schism_recording::trace::BackupRecord;
 

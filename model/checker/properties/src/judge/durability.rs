@@ -3,7 +3,7 @@
 use super::Property;
 use super::consistency::{Linearizable, without_model};
 use schism_core::node::{Node, Op};
-use schism_history::durability::{BufferedHistory, PROPERTY};
+use schism_history::internal::durability::{BufferedHistory, PROPERTY};
 use schism_history::spec::Spec;
 use schism_history::verdict::Verdict;
 use schism_recording::observation::Observation;

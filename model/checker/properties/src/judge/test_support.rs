@@ -14,7 +14,7 @@ use schism_reference::fact::FactRecord;
 use std::cell::Cell;
 use std::marker::PhantomData;
 
-pub(crate) use schism_history::testing::{at, history};
+pub(crate) use schism_history::internal::testing::{at, history};
 
 /// A node with the specification `S` that does nothing. Tests of properties only need its types.
 pub struct Mute<S>(PhantomData<S>);

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::trace::JUDGE_PROPERTY;
 use schism_core::fault::{TestKind, is_action_word};
-use schism_history::durability;
+use schism_history::internal::durability;
 use schism_history::numbers::format_count;
 
 /// One kind of operation prevents a pass if it has ended in this number of errors, and never succeeded.

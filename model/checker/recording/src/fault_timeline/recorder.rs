@@ -10,7 +10,7 @@ use crate::trace::StableLeaderInterval;
 use schism_core::fault::FaultKind;
 use schism_core::node::Role;
 use schism_history::id::NodeId;
-use schism_history::sorting::sort_by_key;
+use schism_history::internal::sorting::sort_by_key;
 use schism_history::time::Time;
 use schism_reference::fact::Config;
 

@@ -55,7 +55,7 @@ pub(crate) fn quoted_exchanges<N: Node>(context: &FailureContext<'_, N>) -> Vec<
             quoted.push((order, QuotedExchange { client, node, sent, received: None, error }));
         }
     }
-    schism_history::sorting::sort_by_key(&mut quoted, |(order, _)| *order);
+    schism_history::internal::sorting::sort_by_key(&mut quoted, |(order, _)| *order);
     quoted.into_iter().map(|(_, exchange)| exchange).collect()
 }
 

@@ -40,7 +40,7 @@ pub fn full_run<N: Node>(schedule: &Schedule<OpOf<N>>, trace: &Trace<N>, logs: b
     let names = (1..=schedule.nodes).map(|node| title(NodeId(node)).len());
     let name_width = names.fold(3, usize::max);
     let mut records: Vec<&EventRecord> = trace.events.iter().chain(&added).collect();
-    schism_history::sorting::sort_by_key(&mut records, |record| record.at.order);
+    schism_history::internal::sorting::sort_by_key(&mut records, |record| record.at.order);
     for record in records {
         if printer.is_idle(record) || !logs && matches!(record.kind, EventKind::Log { .. }) {
             continue;

@@ -13,7 +13,7 @@ use schism_history::history::{Moment, Outcome};
 use schism_history::id::NodeId;
 use schism_history::spec::Spec;
 use schism_history::time::Time;
-use schism_history::verdict::LOST_WRITE;
+use schism_history::internal::failure_name::LOST_WRITE;
 use schism_properties::judge::join_nodes;
 use schism_recording::trace::{EventKind, GroupRecord};
 use schism_reference::fact::{Config, Fact, FactRecord, NodeSet};

@@ -6,7 +6,8 @@ use super::layout::printable;
 use schism_core::fault::ThreadDelay;
 use schism_core::node::Node;
 use schism_history::history::Outcome;
-use schism_history::time::{DurationText, micros};
+use schism_history::internal::text::DurationText;
+use schism_history::time::micros;
 use std::cmp::Reverse;
 
 /// Maximum numbers of stalls in a report, and of the threads and requests for each.

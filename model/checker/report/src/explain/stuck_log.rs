@@ -4,7 +4,8 @@
 use super::describe::format_count;
 use super::failure_context::FailureContext;
 use schism_core::node::Node;
-use schism_history::id::{NodeId, join_nodes};
+use schism_history::id::NodeId;
+use schism_history::internal::text::join_nodes;
 use schism_history::time::Time;
 use schism_reference::fact::{Entry, Fact, FactRecord, ProtocolMessage};
 use std::collections::{BTreeMap, BTreeSet};

@@ -5,7 +5,7 @@ use super::SavedFailure;
 use schism_base::kernel_version::KernelVersion;
 use schism_core::schedule::with_given_version;
 use schism_history::error::Error;
-use schism_history::seed::StableHasher;
+use schism_history::internal::hasher::StableHasher;
 use schism_recording::trace::Digest;
 use std::fmt::{self, Write as _};
 use std::fs::File;

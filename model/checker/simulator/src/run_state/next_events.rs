@@ -9,7 +9,7 @@ use schism_core::node::Node;
 use schism_core::schedule::Schedule;
 use schism_history::history::Outcome;
 use schism_history::id::NodeId;
-use schism_history::sorting::sort_by_key;
+use schism_history::internal::sorting::sort_by_key;
 use schism_history::time::Time;
 use schism_recording::trace::End;
 use std::collections::BTreeMap;

@@ -4,7 +4,7 @@
 //! releases those with any parameters. The pass of one of them says nothing about another that no longer runs.
 
 use super::fix_evidence::{NEEDS, failed_command};
-use schism_history::masks::may_be_same_name;
+use schism_history::internal::masks::may_be_same_name;
 use schism_history::verdict::Failure;
 use schism_recording::trace::Trace;
 use schism_search::any_node::AnyNode;

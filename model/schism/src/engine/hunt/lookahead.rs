@@ -6,7 +6,7 @@
 
 use super::search_state::Search;
 use crate::engine::subject::RunVerdict;
-use schism_history::allowance::try_within_steps;
+use schism_history::internal::allowance::try_within_steps;
 use std::sync::OnceLock;
 
 /// A history is easy if judging it takes fewer steps, which is about a tenth of a second.

@@ -24,7 +24,7 @@ use schism_core::fault::Fault;
 use schism_core::schedule::{Action, Schedule, Step};
 use schism_history::error::Error;
 use schism_history::seed::Seed;
-use schism_history::sorting::sort_by_key;
+use schism_history::internal::sorting::sort_by_key;
 use schism_history::verdict::Failure;
 use schism_recording::trace::{Digest, Trace};
 use schism_report::explain::{ReportTopic, format_count, format_number};

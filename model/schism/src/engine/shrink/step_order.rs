@@ -5,7 +5,7 @@ use crate::engine::execute::time_limits::skips_reruns;
 use crate::engine::execute::{Engine, Purpose};
 use crate::engine::subject::RunVerdict;
 use schism_core::schedule::{Anchor, Schedule, Step, When};
-use schism_history::sorting::sort_by_key;
+use schism_history::internal::sorting::sort_by_key;
 use schism_recording::trace::StepRecord;
 use schism_search::any_node::AnyOp;
 

@@ -4,7 +4,7 @@
 use super::policy::{Policy, work_of_judging};
 use cpu_time::ThreadTime;
 use schism_core::node::Node;
-use schism_history::allowance::drain_step_count;
+use schism_history::internal::allowance::drain_step_count;
 use schism_recording::trace::Trace;
 use std::cell::Cell;
 use std::time::{Duration, Instant};

@@ -11,7 +11,7 @@ use schism_core::schedule::{Action, Schedule, Step};
 use schism_core::warning::{Warning, WarningKind, WarningLevel, WarningLevels, Weight, Workers};
 use schism_history::id::NodeId;
 use schism_history::time::Time;
-use schism_history::verdict::DENIED_WARNING;
+use schism_history::internal::failure_name::DENIED_WARNING;
 use schism_recording::observation::observe;
 use schism_recording::trace::{End, Recording, Trace};
 use std::collections::BTreeMap;

@@ -3,7 +3,8 @@
 use super::{RunVerdict, Subject};
 use schism_core::node::Node;
 use schism_core::warning::{Warning, WarningKind, WarningLevel};
-use schism_history::verdict::{BACKUP_LACKS_WRITE, Failure, Verdict, Violation};
+use schism_history::internal::failure_name::BACKUP_LACKS_WRITE;
+use schism_history::verdict::{Failure, Verdict, Violation};
 use schism_properties::judge::denied_warning::proven_violation;
 use schism_properties::judge::replication::first_refusal;
 use schism_properties::judge::{KeepsWrites, Property};

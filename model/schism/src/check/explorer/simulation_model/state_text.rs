@@ -9,7 +9,7 @@ use schism_core::node::Node;
 use schism_core::schedule::Schedule;
 use schism_history::history::Outcome;
 use schism_history::id::NodeId;
-use schism_history::seed::StableHasher;
+use schism_history::internal::hasher::StableHasher;
 use schism_history::spec::Spec;
 use schism_recording::trace::{End, StepRecord, Trace};
 use schism_reference::fact::Fact;
