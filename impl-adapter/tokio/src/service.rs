@@ -10,7 +10,7 @@ use schism::verdict::Failure;
 use schism::{ClusterView, Event, Fact, Io, Node, NodeId, Role};
 use schism_core::node::{RemotePanic, Unreliable};
 use schism_core::warning::{Survey, SurveyScope, Warning, WarningKind};
-use schism_linux_kernel::{Boot, Input, Limits, Machine, Nanoseconds, Output, Step};
+use schism_linux_kernel::{Boot, BootNetwork, Input, Limits, Machine, Nanoseconds, Output, Step};
 use schism_linux_node::{
     Defect, Launch, NodeMachine, OutputScanner, Program, is_logging, log, refusal,
 };
@@ -60,9 +60,9 @@ impl<S: Spec<Ret: DeserializeOwned>> Service<S> {
             limits.computing = time.as_nanos().try_into().unwrap_or(Nanoseconds::MAX);
         }
         let boot = Boot {
-            names: setup.aliases.clone(),
             environment: setup.environment.clone(),
             limits,
+            network: BootNetwork { names: setup.aliases.clone(), ..BootNetwork::default() },
             ..Boot::default()
         };
         let life = give_ups.begin_life();

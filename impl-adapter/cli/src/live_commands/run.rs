@@ -3,9 +3,7 @@
 use super::{UNKNOWN, describe_error};
 use clap::Parser;
 use schism_commands::Streams;
-use schism_linux_kernel::{
-    Boot, Clocks, Command, DebugOptions, Ending, Input, Limits, Machine, Output, Recording, Stream,
-};
+use schism_linux_kernel::{Boot, Clocks, Command, DebugOptions, Ending, Input, Limits, Machine, Output, Recording, Stream, FileView, BootNetwork, StandardStreams};
 use std::ffi::OsString;
 use std::io::{ErrorKind, IsTerminal, Read};
 use std::time::Duration;
@@ -78,20 +76,29 @@ impl Run {
 
     fn boot(&self) -> Result<Boot, String> {
         Ok(Boot {
-            node: 1,
-            seed: self.seed,
-            names: vec![("n1".to_owned(), 1)],
-            environment: self.environment()?,
-            private_folders: [Boot::usual_private_folders(true), vec!["/dev/shm".into()]].concat(),
-            limits: Limits {
+node: 1,
+seed: self.seed,
+environment: self.environment()?,
+limits: Limits {
                 computing: u64::from(self.compute_limit) * SECOND,
                 busy: 600 * SECOND,
                 ..Limits::default()
             },
-            has_raw_streams: true,
-            logs_calls: self.log_calls,
-            ..Boot::default()
-        })
+logs_calls: self.log_calls,
+network: BootNetwork {
+names: vec![("n1".to_owned(), 1)],
+..BootNetwork::default()
+},
+view: FileView {
+private_folders: [Boot::usual_private_folders(), vec!["/dev/shm".into()]].concat(),
+..FileView::default()
+},
+streams: StandardStreams {
+has_raw_streams: true,
+..StandardStreams::default()
+},
+..Boot::default()
+})
     }
 }
 

@@ -35,9 +35,11 @@ pub use linux::{
 pub use packet::{Header, Packet, SegmentKind};
 pub use ports::{PORT_OWNERS, server_ports};
 pub use protocol::{
-    Boot, Circumstances, Clocks, Command, Conditions, DiskFaults, Ending, EndlessLoop, ErrorExit,
-    Feature, FileEffect, Hits, Input, Job, JobExit, JobId, JobKind, Limits, Nanoseconds, Output,
-    OutputKind, ProcessRole, Step, Stream, Usage, exhausts_computer,
+    Feature,
+    Boot, BootNetwork, Circumstances, Clocks, Command, Conditions, DiskFaults, Ending, EndlessLoop,
+    ErrorExit, FileEffect, FileView, Hits, Input, Job, JobExit, JobId, JobKind, Limits,
+    Nanoseconds, Output, OutputKind, PastLives, ProcessRole, SnapshotUse, StandardStreams, Step,
+    Stream, Usage, exhausts_computer,
 };
 pub use schism_linux_types::{
     Addresses, Alias, Base, Container, FOLDER, GATEWAY, ImageFile, ImageRoot, JobRoot, Listing,

@@ -1,4 +1,4 @@
-//! The ports that belong to each machine. If all machines [share a loopback](crate::Boot::shares_loopback),
+//! The ports that belong to each machine. If all machines [share a loopback](crate::BootNetwork::shares_loopback),
 //! a port decides which of them gets a packet.
 
 use std::ops::Range;

@@ -14,6 +14,67 @@ pub(crate) const RUN: &str = "/run";
 /// A duration, or a time since the start of the run on a node's monotonic clock.
 pub type Nanoseconds = u64;
 
+/// The names and addresses that a machine knows.
+#[derive(Clone, Default, Debug, Serialize, Deserialize)]
+pub struct BootNetwork {
+    /// The names that resolve, each with its node. A name can have several.
+    pub names: Vec<(String, u8)>,
+    /// The further addresses of containers.
+    pub addresses: schism_linux_types::Addresses,
+    /// The machine's own name, if it is not `n` with its number.
+    pub host_name: Option<String>,
+    /// Whether 127.0.0.1 leads to all machines, each of which has [its own ports](crate::server_ports).
+    pub shares_loopback: bool,
+}
+
+/// The state that a node's machine keeps from one life to the next.
+#[derive(Clone, Default, Debug, Serialize, Deserialize)]
+pub struct PastLives {
+    /// How often its machine has booted again.
+    pub reboots: u32,
+    /// The time of the last reboot.
+    pub rebooted_at: Option<Nanoseconds>,
+    /// The result of [`Input::End`] in its last life.
+    pub survivors: Survivors,
+}
+
+/// How the standard streams of the first program reach the test.
+#[derive(Clone, Default, Debug, Serialize, Deserialize)]
+pub struct StandardStreams {
+    /// Whether the standard streams use [`Output::Printed`] and [`Output::NeedsInput`]. Otherwise their
+    /// lines are logged, and the input is empty.
+    pub has_raw_streams: bool,
+    /// Whether standard input is a pipe that [`Input::Read`] fills unasked, so that programs can poll it.
+    pub has_piped_input: bool,
+}
+
+/// The work that a machine may share with others.
+#[derive(Clone, Default, Debug, Serialize, Deserialize)]
+pub struct SnapshotUse {
+    /// Whether the machine may start from a snapshot, and leave one; see [`Machine::mark`](crate::Machine::mark).
+    pub keeps_snapshot: bool,
+    /// Whether it may also skip the events after its mark that an earlier life has had.
+    #[serde(skip)]
+    pub shares_events: bool,
+    /// Machines with the same number can use the snapshot of a setup on any thread. Real files must not change between
+    /// their starts.
+    pub family: Option<u64>,
+}
+
+/// The places at which programs see other files than the real machine has.
+#[derive(Clone, Default, Debug, Serialize, Deserialize)]
+pub struct FileView {
+    /// Real folders that get fixed paths.
+    pub aliases: Vec<Alias>,
+    /// The sources of the mounts whose changes reach other containers. These are not on the node's disk.
+    pub shared_sources: BTreeSet<String>,
+    /// Folders such as `/tmp`, in which new files belong to this machine. The real ones stay readable.
+    pub private_folders: Vec<PathBuf>,
+    /// Whether programs may change real files outside of the folders of the operating system. Only their own machine
+    /// sees the changes.
+    pub has_overlay: bool,
+}
+
 /// The parameters of one life of a node.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 pub struct Boot {
@@ -21,30 +82,20 @@ pub struct Boot {
     pub node: u8,
     /// The number of its earlier lives.
     pub life: u32,
-    /// How often its machine has booted again.
-    pub reboots: u32,
-    /// The time of the last reboot.
-    pub rebooted_at: Option<Nanoseconds>,
+    /// The state that its earlier lives have left.
+    pub past: PastLives,
     /// The kernel's version, as `KernelVersion::to_byte` encodes it. By default the latest.
     pub version: Option<u8>,
-    /// The result of [`Input::End`] in its last life.
-    pub survivors: Survivors,
-    /// Real folders that get fixed paths.
-    pub aliases: Vec<Alias>,
+    /// Its view of the real files.
+    pub view: FileView,
     /// The container of the node, whose files are on its disk.
     pub container: Option<Container>,
-    /// The sources of the mounts whose changes reach other containers. These are not on the node's disk.
-    pub shared_sources: std::collections::BTreeSet<String>,
     /// Decides random numbers and the order of threads.
     pub seed: u64,
-    /// The names that resolve, each with its node. A name can have several.
-    pub names: Vec<(String, u8)>,
-    /// The further addresses of containers.
-    pub addresses: schism_linux_types::Addresses,
+    /// Its names and addresses.
+    pub network: BootNetwork,
     /// Replaces [`START_DATE`](crate::START_DATE).
     pub date: Option<u64>,
-    /// The machine's own name, if it is not `n` with its number.
-    pub host_name: Option<String>,
     /// The library that Antithesis's SDKs load. With it, programs can make [`Output::Reported`].
     #[serde(with = "serde_bytes")]
     pub sdk_library: Option<Vec<u8>>,
@@ -57,40 +108,24 @@ pub struct Boot {
     /// share their equal blocks, so those travel apart from the other fields.
     #[serde(skip)]
     pub files: Vec<Cow<'static, [u8]>>,
-    /// Folders such as `/tmp`, in which new files belong to this machine. The real ones stay readable.
-    pub private_folders: Vec<PathBuf>,
-    /// Whether programs may change real files outside of the folders of the operating system. Only their own machine
-    /// sees the changes.
-    pub has_overlay: bool,
     /// The signal that asks a server outside of a container to end, if it is not `SIGTERM`.
     pub stop_signal: Option<i32>,
-    /// Whether 127.0.0.1 leads to all machines, each of which has [its own ports](crate::server_ports).
-    pub shares_loopback: bool,
     /// The limits for programs that never wait.
     pub limits: Limits,
     /// Whether a thread that only polls or spins may exceed [`Limits::busy`]. A survey then reports it.
     pub tolerates_busy_loops: bool,
-    /// Whether the standard streams use [`Output::Printed`] and [`Output::NeedsInput`]. Otherwise their
-    /// lines are logged, and the input is empty.
-    pub has_raw_streams: bool,
-    /// Whether standard input is a pipe that [`Input::Read`] fills unasked, so that programs can poll it.
-    pub has_piped_input: bool,
+    /// The kind of its standard streams.
+    pub streams: StandardStreams,
     /// Whether each system call is logged.
     pub logs_calls: bool,
-    /// Whether the machine may start from a snapshot, and leave one; see [`Machine::mark`](crate::Machine::mark).
-    pub keeps_snapshot: bool,
-    /// Whether it may also skip the events after its mark that an earlier life has had.
-    #[serde(skip)]
-    pub shares_events: bool,
-    /// Machines with the same number can use the snapshot of a setup on any thread. Real files must not change between
-    /// their starts.
-    pub family: Option<u64>,
+    /// Its use of snapshots.
+    pub snapshots: SnapshotUse,
     /// The program whose code reports the places that it reaches.
     pub probes: Option<ProbedFile>,
 }
 
 impl Boot {
-    /// The value of [`Boot::private_folders`] for an ordinary host. Packages create their directories in `/run` at
+    /// The value of [`FileView::private_folders`] for an ordinary host. Packages create their directories in `/run` at
     /// each boot, so a machine has those of this computer.
     #[must_use]
     pub fn usual_private_folders(has_own_run: bool) -> Vec<PathBuf> {

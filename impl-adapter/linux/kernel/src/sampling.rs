@@ -33,7 +33,7 @@ thread_local! {
 
 pub(crate) static IS_CANCELLED: OnceLock<fn() -> bool> = OnceLock::new();
 
-/// Lets each machine with a [family](crate::Boot::family) call this function after each [`Sample::INTERVAL`], and give
+/// Lets each machine with a [family](crate::SnapshotUse::family) call this function after each [`Sample::INTERVAL`], and give
 /// up if it returns true. The machine keeps its snapshots. Only the first function counts.
 pub fn cancel_machines_if(is_cancelled: fn() -> bool) {
     IS_CANCELLED.get_or_init(|| is_cancelled);

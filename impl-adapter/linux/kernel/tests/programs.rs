@@ -21,7 +21,8 @@ mod snapshots;
 mod trap;
 
 use schism_linux_kernel::{
-    Boot, Clocks, Command, Ending, FileEffect, Input, Job, JobKind, Machine, Output,
+    Boot, BootNetwork, Clocks, Command, Ending, FileEffect, FileView, Input, Job, JobKind, Machine,
+    Output,
 };
 use schism_linux_types::{Alias, FOLDER, JobRoot};
 use std::collections::BTreeSet;
@@ -42,8 +43,11 @@ fn start(seed: u64, arguments: &[&str]) -> Machine {
     let boot = Boot {
         node: 1,
         seed,
-        names: vec![("n1".to_owned(), 1), ("n2".to_owned(), 2), ("DB.example".to_owned(), 2)],
         environment: vec![("PATH".to_owned(), "/usr/bin:/bin".to_owned())],
+        network: BootNetwork {
+            names: vec![("n1".to_owned(), 1), ("n2".to_owned(), 2), ("DB.example".to_owned(), 2)],
+            ..BootNetwork::default()
+        },
         ..Boot::default()
     };
     let arguments = arguments.iter().map(Into::into).collect();
@@ -196,7 +200,11 @@ fn each_folder_on_the_way_to_a_file_is_in_the_listing_of_its_parent() {
     let arguments = ["/bin/sh", "-c", script, "sh"].map(Into::into);
     let arguments = arguments.into_iter().chain(folders.map(Into::into)).collect();
     let private_folders = vec!["/tmp".into()];
-    let boot = Boot { node: 1, aliases: vec![alias], private_folders, ..Boot::default() };
+    let boot = Boot {
+        node: 1,
+        view: FileView { aliases: vec![alias], private_folders, ..FileView::default() },
+        ..Boot::default()
+    };
     let command = Command { arguments, directory: FOLDER.into() };
     assert_eq!(finish(Machine::start_command(&boot, &command).unwrap()).lines, ["1"]);
 }
@@ -208,7 +216,11 @@ fn results_that_appear_in_a_project_do_not_change_its_status() {
         let alias = Alias::new("files", real.path());
         let script = r#"stat -c '%h %y %z' "$0" - < "$0"; ls -a "$0""#;
         let arguments = ["/bin/sh", "-c", script, &alias.path()].map(Into::into).into();
-        let boot = Boot { node: 1, aliases: vec![alias], ..Boot::default() };
+        let boot = Boot {
+            node: 1,
+            view: FileView { aliases: vec![alias], ..FileView::default() },
+            ..Boot::default()
+        };
         let command = Command { arguments, directory: FOLDER.into() };
         finish(Machine::start_command(&boot, &command).unwrap()).lines
     };

@@ -17,8 +17,9 @@ use schism_core::fault::{HostFault, SupervisedExit};
 use schism_core::node::{LateStart, RemotePanic, Unreliable};
 use schism_core::warning::{Survey, SurveyScope, Warning, WarningKind, Weight};
 use schism_linux_kernel::{
-    Boot, Clocks, Ending, ErrorExit, FACT_FILE, Feature, Input, Machine, Nanoseconds, Output,
-    Packet, Step, Survivors,
+    Feature,
+    Boot, Clocks, Ending, ErrorExit, FACT_FILE, Input, Machine, Nanoseconds, Output, Packet,
+    PastLives, SnapshotUse, Step, Survivors,
 };
 use schism_linux_types::{address_of, without_colours};
 use schism_recording::own_note::OwnNote;
@@ -208,7 +209,11 @@ impl Uptime {
     /// Applies the reboots since the last life, and completes the parameters of the next.
     fn begin_life<N: Node>(boot: Boot, io: &mut Io<N>) -> Boot {
         let (reboots, now) = (io.host.reboots, io.monotonic_now().0.saturating_mul(1000));
-        let boot = Boot { reboots, version: Some(io.host.kernel.to_byte()), ..boot };
+        let boot = Boot {
+            version: Some(io.host.kernel.to_byte()),
+            past: PastLives { reboots, ..boot.past },
+            ..boot
+        };
         let own = io.notes::<Uptime>();
         if std::mem::replace(&mut own.reboots, reboots) != reboots {
             own.rebooted_at = Some(now);
@@ -217,7 +222,7 @@ impl Uptime {
         // A container starts with empty temporary folders.
         let survivors =
             if boot.container.is_none() { own.survivors.clone() } else { Survivors::default() };
-        Boot { rebooted_at: own.rebooted_at, survivors, ..boot }
+        Boot { past: PastLives { rebooted_at: own.rebooted_at, survivors, ..boot.past }, ..boot }
     }
 }
 
@@ -284,15 +289,19 @@ impl NodeMachine {
             // Its networks decide which names it knows.
             usual.clear();
         }
-        boot.names.splice(..0, usual);
-        boot.private_folders.insert(0, "/dev/shm".into());
+        boot.network.names.splice(..0, usual);
+        boot.view.private_folders.insert(0, "/dev/shm".into());
+        let usual = Uptime::begin_life(boot, io);
         let boot = Boot {
             node: id.0 as u8,
             life: io.incarnation(),
             tolerates_busy_loops: true,
             seed: io.seed(),
-            shares_events: io.host.options.shares_events,
-            ..Uptime::begin_life(boot, io)
+            snapshots: SnapshotUse {
+                shares_events: io.host.options.shares_events,
+                ..usual.snapshots
+            },
+            ..usual
         };
         let mut machine = start(&boot).unwrap_or_else(|reason| panic_any(Unreliable(reason)));
         crate::capture::record_if_asked(&mut machine, io);
@@ -301,7 +310,7 @@ impl NodeMachine {
             id,
             machine: Mutex::new(machine),
             seed: boot.seed,
-            reboots: boot.reboots,
+            reboots: boot.past.reboots,
             disk,
             peers: Peers::default(),
             faults: HostFaults::default(),
@@ -314,7 +323,7 @@ impl NodeMachine {
             unsupported,
             was_empty,
             is_prepared: io.notes::<Uptime>().is_prepared_elsewhere
-                && boot.survivors.has_overlay_files(),
+                && boot.past.survivors.has_overlay_files(),
             offsets: TimeOffsets {
                 // Real machines never start at once, so ids and seeds from their clocks differ.
                 start_time: 1000 * Nanoseconds::from(id.0) + io.seed() % 1000,

@@ -144,7 +144,7 @@ impl Files {
     pub(super) fn mount(&mut self, boot: &Boot) -> io::Result<()> {
         let real = self.paths.mount(boot)?;
         self.folder = LocalFolder::new(real.clone());
-        self.containers.shared_sources.clone_from(&boot.shared_sources);
+        self.containers.shared_sources.clone_from(&boot.view.shared_sources);
         if let Some(container) = &boot.container {
             let disk = Some(real.as_os_str().as_bytes().to_vec());
             self.containers.add(container, disk, boot.folder.as_os_str().as_bytes())?;

@@ -185,7 +185,7 @@ impl Kernel {
     pub(super) fn free_port(&mut self) -> Result<u16, Errno> {
         let range = match self.current_tool() {
             Some(_) => ports::TOOL_PORTS.of(self.boot.node),
-            None if self.boot.shares_loopback => ports::EPHEMERAL_PORTS.of(self.boot.node),
+            None if self.boot.network.shares_loopback => ports::EPHEMERAL_PORTS.of(self.boot.node),
             None => EPHEMERAL_PORTS,
         };
         for _ in range.clone() {

@@ -4,7 +4,7 @@ use super::show;
 use rustix::fs::{
     self as calls, AtFlags, CWD, FlockOperation, Mode, OFlags, RenameFlags, Stat, inotify,
 };
-use schism_linux_kernel::{Boot, Clocks, Ending, Machine, Output};
+use schism_linux_kernel::{Boot, Clocks, Ending, FileView, Machine, Output};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -252,7 +252,12 @@ fn run_programs(folder: &Path, batch: u64, calls: u32) -> Vec<String> {
 fn simulated(folder: &Path, batch: u64) -> Vec<String> {
     let variables = [("FOLDER", folder.display().to_string()), ("BATCH", batch.to_string())];
     let environment = variables.map(|(name, value)| (name.to_owned(), value)).into();
-    let boot = Boot { node: 1, has_overlay: true, environment, ..Boot::default() };
+    let boot = Boot {
+        node: 1,
+        environment,
+        view: FileView { has_overlay: true, ..FileView::default() },
+        ..Boot::default()
+    };
     let main = || {
         let [folder, batch] = ["FOLDER", "BATCH"].map(|name| std::env::var(name).unwrap());
         for text in run_programs(Path::new(&folder), batch.parse().unwrap(), CALLS) {

@@ -1,7 +1,9 @@
 //! Tests the overlay in which a machine changes the files of the real one.
 
 use super::{Run, compile, finish};
-use schism_linux_kernel::{Boot, Clocks, Command, Input, Job, JobKind, Machine, Output, Survivors};
+use schism_linux_kernel::{
+    Boot, Clocks, Command, FileView, Input, Job, JobKind, Machine, Output, PastLives, Survivors,
+};
 use schism_linux_types::{FOLDER, JobRoot};
 use std::fs;
 use std::path::Path;
@@ -22,7 +24,13 @@ fn project() -> TempDir {
 
 fn start(arguments: &[&str], survivors: Survivors) -> Machine {
     let environment = vec![("PATH".to_owned(), "/usr/bin:/bin".to_owned())];
-    let boot = Boot { node: 1, has_overlay: true, environment, survivors, ..Boot::default() };
+    let boot = Boot {
+        node: 1,
+        environment,
+        view: FileView { has_overlay: true, ..FileView::default() },
+        past: PastLives { survivors, ..PastLives::default() },
+        ..Boot::default()
+    };
     let arguments = arguments.iter().map(Into::into).collect();
     Machine::start_command(&boot, &Command { arguments, directory: FOLDER.into() }).unwrap()
 }

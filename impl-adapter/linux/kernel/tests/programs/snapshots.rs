@@ -1,7 +1,9 @@
 //! Compares machines that start from a snapshot with those that start cold.
 
 use super::{children, compile};
-use schism_linux_kernel::{Boot, Clocks, Command, Input, Machine, Output, guest};
+use schism_linux_kernel::{
+    Boot, Clocks, Command, Input, Machine, Output, SnapshotUse, StandardStreams, guest,
+};
 use schism_linux_types::FOLDER;
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,7 +11,14 @@ use std::path::PathBuf;
 
 fn boot(seed: u64, keeps_snapshot: bool) -> Boot {
     let environment = vec![("PATH".to_owned(), "/usr/bin:/bin".to_owned())];
-    Boot { node: 1, seed, environment, has_raw_streams: true, keeps_snapshot, ..Boot::default() }
+    Boot {
+        node: 1,
+        seed,
+        environment,
+        streams: StandardStreams { has_raw_streams: true, ..StandardStreams::default() },
+        snapshots: SnapshotUse { keeps_snapshot, ..SnapshotUse::default() },
+        ..Boot::default()
+    }
 }
 
 fn start(boot: &Boot, arguments: &[&str]) -> Machine {
@@ -72,7 +81,11 @@ fn a_machine_continues_from_the_middle_of_an_earlier_life() {
     let script = "while read line; do echo $line >> file; i=0; while [ $i -lt 30000 ]; do i=$((i+1)); \
                   [ $((i%1000)) = 0 ] && : > other; done; cat file; done";
     let run = |lines: &str, is_shared| {
-        let boot = Boot { shares_events: is_shared, ..boot(1, is_shared) };
+        let usual = boot(1, is_shared);
+        let boot = Boot {
+            snapshots: SnapshotUse { shares_events: is_shared, ..usual.snapshots },
+            ..usual
+        };
         feed(&mut start(&boot, &["sh", "-c", script]), &lines.replace(',', "\n"), Input::Read)
     };
     for lines in ["a,|b,c,d,e,", "a,|b,c,d,x,", "a,|b,c,y,", "a,|b,c,y,", "a,|z,", "a,|z,b,"] {
@@ -91,7 +104,8 @@ fn only_a_machine_that_shares_its_events_skips_those_after_the_mark() {
     let script = format!("read _; cat {}", file.path().display());
     let run = |text: &str, shares_events| {
         fs::write(&file, text).unwrap();
-        let boot = Boot { shares_events, ..boot(1, true) };
+        let usual = boot(1, true);
+        let boot = Boot { snapshots: SnapshotUse { shares_events, ..usual.snapshots }, ..usual };
         let outputs = feed(&mut start(&boot, &["sh", "-c", &script]), "a|\n", Input::Read);
         outputs.into_iter().find(|output| output.starts_with("text")).unwrap()
     };
@@ -161,7 +175,11 @@ fn the_threads_of_a_family_share_one_setup() {
     let script = format!("read text < {}; read _; echo $text", file.path().display());
     let run = |text: &str, family| {
         fs::write(&file, format!("{text}\n")).unwrap();
-        let boot = Boot { family: Some(family), shares_events: true, ..boot(1, true) };
+        let usual = boot(1, true);
+        let boot = Boot {
+            snapshots: SnapshotUse { family: Some(family), shares_events: true, ..usual.snapshots },
+            ..usual
+        };
         let mut machine = start(&boot, &["sh", "-c", &script]);
         let outputs = feed(&mut machine, &format!("a|{text}\n"), Input::Read);
         outputs.into_iter().find(|output| output.ends_with('\n')).unwrap()
@@ -180,7 +198,11 @@ fn a_thread_follows_the_record_of_another_one_beyond_the_setup() {
     let script = format!("read _; read text < {}; echo $text", file.path().display());
     let run = |text: &str, shares_events| {
         fs::write(&file, format!("{text}\n")).unwrap();
-        let boot = Boot { family: Some(3), shares_events, ..boot(1, true) };
+        let usual = boot(1, true);
+        let boot = Boot {
+            snapshots: SnapshotUse { family: Some(3), shares_events, ..usual.snapshots },
+            ..usual
+        };
         let outputs = feed(&mut start(&boot, &["sh", "-c", &script]), "a|\n", Input::Read);
         outputs.into_iter().find(|output| output.ends_with('\n')).unwrap()
     };

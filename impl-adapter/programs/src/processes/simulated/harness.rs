@@ -37,7 +37,7 @@ use schism_core::campaign::is_cancelled;
 use schism_core::fault::{ActionTraits, OperatorStep, Standing};
 use schism_core::run_options::RunOptions;
 use schism_core::schedule::Timing;
-use schism_linux_kernel::{Boot, Clocks, Input, JobId, Machine, Output, Packet};
+use schism_linux_kernel::{Boot, Clocks, Input, JobId, Machine, Output, Packet, FileView, SnapshotUse};
 use schism_linux_node::{Arrival, arrival, packet};
 use schism_linux_types::Alias;
 use schism_recording::fact_reader::Leadership;
@@ -328,24 +328,31 @@ impl SystemHarness {
     }
 
     fn start_machine(&self, seed: Seed) -> Result<(), String> {
+let usual = self.system.boot();
         let mut boot = Boot {
-            node: self.own_id().0 as u8,
-            shared_sources: self.observations.volumes.borrow().shared.clone(),
-            seed: seed.0,
-            keeps_snapshot: self.keeps_snapshot(),
-            shares_events: self.options.shares_events,
-            ..self.system.boot()
-        };
+node: self.own_id().0 as u8,
+seed: seed.0,
+view: FileView {
+shared_sources: self.observations.volumes.borrow().shared.clone(),
+..usual.view
+},
+snapshots: SnapshotUse {
+keeps_snapshot: self.keeps_snapshot(),
+shares_events: self.options.shares_events,
+..usual.snapshots
+},
+..usual
+};
         let mut usual: Vec<(String, u8)> =
             self.nodes().map(|it| (it.to_string(), it.0 as u8)).collect();
-        usual.retain(|(name, _)| boot.names.iter().all(|(alias, _)| alias != name));
-        boot.names.splice(..0, usual);
+        usual.retain(|(name, _)| boot.network.names.iter().all(|(alias, _)| alias != name));
+        boot.network.names.splice(..0, usual);
         self.observations
             .volumes
             .borrow_mut()
             .subscribe(self.own_id(), self.system.system.test_container().as_slice());
         // Clients share one machine, as they do in real time.
-        boot.aliases.iter_mut().for_each(|alias| alias.is_writable = true);
+        boot.view.aliases.iter_mut().for_each(|alias| alias.is_writable = true);
         let paths = self.system.paths();
         let start = Start {
             source: paths.source.with_settings(&self.header.header.settings),

@@ -113,7 +113,7 @@ impl Kernel {
                     self.boot.date.unwrap_or(schism_linux_types::START_DATE).saturating_mul(SECOND);
                 self.clocks.now.saturating_add(start).saturating_add(self.clocks.jumped)
             }
-            Clock::Monotonic => match self.boot.rebooted_at {
+            Clock::Monotonic => match self.boot.past.rebooted_at {
                 Some(reboot) => self.clocks.now.saturating_sub(reboot).saturating_add(BOOT_TIME),
                 None => self.clocks.now.saturating_add(START_UPTIME),
             },

@@ -41,7 +41,7 @@ impl Console {
 impl Kernel {
     pub(crate) fn open_standard_streams(&mut self, process: Id) {
         self.descriptors.current = process;
-        if self.boot.has_piped_input {
+        if self.boot.streams.has_piped_input {
             self.console.pipe = Some(self.open_outer_pipe());
         } else {
             self.descriptors.create(Body::Console(Stream::Output), OpenFlags::NONE);
@@ -55,7 +55,7 @@ impl Kernel {
         self.note_output(&bytes);
         if let Some(job) = self.current_tool().or_else(|| self.current_test()) {
             emit(Output::ToolPrinted(job, stream, bytes));
-        } else if self.boot.has_raw_streams {
+        } else if self.boot.streams.has_raw_streams {
             emit(Output::Printed(stream, bytes));
         } else {
             self.console.log(stream, &bytes);
@@ -65,7 +65,7 @@ impl Kernel {
     /// The test answers at the same virtual time, so the input counts as always ready, like a file.
     pub(crate) fn read_input(&mut self, limit: usize) -> CallResult<Vec<u8>> {
         let Console { input, has_input_ended, .. } = &mut self.console;
-        if input.is_empty() && !*has_input_ended && self.boot.has_raw_streams {
+        if input.is_empty() && !*has_input_ended && self.boot.streams.has_raw_streams {
             emit(Output::NeedsInput);
             return self.wait_despite_signals(Wait::Input, NEVER).map(|()| Vec::new());
         }

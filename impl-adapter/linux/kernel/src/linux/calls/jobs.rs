@@ -45,7 +45,7 @@ impl Kernel {
         }
         let is_server = job.kind == JobKind::Server;
         // A restart must not make the changes of an earlier life durable.
-        if is_server && self.boot.has_overlay && self.files.started_at.is_none() {
+        if is_server && self.boot.view.has_overlay && self.files.started_at.is_none() {
             self.files.started_at = Some(self.read_clock(super::clock::Clock::Wall));
         }
         let Some(id) = self.create_process(&directory, job.id, is_server) else { return };

@@ -154,7 +154,7 @@ impl Kernel {
     }
 
     pub(crate) fn host_name(&self) -> String {
-        self.boot.host_name.clone().unwrap_or_else(|| format!("n{}", self.boot.node))
+        self.boot.network.host_name.clone().unwrap_or_else(|| format!("n{}", self.boot.node))
     }
 
     /// uname(2).

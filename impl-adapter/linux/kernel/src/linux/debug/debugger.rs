@@ -118,7 +118,7 @@ impl Kernel {
             && logged.insert(*id, Rc::clone(arguments)).is_none()
         {
             let mut command = String::from_utf8_lossy(&arguments.join(&b' ')).into_owned();
-            schism_linux_types::Alias::resolve_in(&self.boot.aliases, &mut command);
+            schism_linux_types::Alias::resolve_in(&self.boot.view.aliases, &mut command);
             let name = name_of(self.threads.current());
             log.push(LogEntry::Started { process: *id, name, command, is_tool });
         }

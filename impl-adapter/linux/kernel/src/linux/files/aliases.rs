@@ -34,7 +34,7 @@ impl Aliases {
                 is_writable,
             })
         };
-        Aliases { levels: boot.aliases.iter().flat_map(levels).collect() }
+        Aliases { levels: boot.view.aliases.iter().flat_map(levels).collect() }
     }
 
     /// The paths of all aliases and of the folders on their ways.

@@ -62,7 +62,7 @@ pub(super) enum Change {
 
 impl Overlay {
     pub(super) fn new(boot: &Boot) -> Overlay {
-        let extent = if boot.has_overlay { Extent::Everything } else { Extent::Daemons };
+        let extent = if boot.view.has_overlay { Extent::Everything } else { Extent::Daemons };
         let folder = [boot.folder.as_os_str().as_bytes(), b"/changes"].concat();
         Overlay { extent, folder, ..Overlay::default() }
     }

@@ -177,7 +177,7 @@ impl Paths {
         // No real folder may have two paths, or a rename through one would not move those below the other.
         self.mounts =
             vec![own(b"/data"), own(b"/tmp"), Mount { path: BASE.into(), ..own(b"/top") }];
-        for (index, folder) in boot.private_folders.iter().enumerate() {
+        for (index, folder) in boot.view.private_folders.iter().enumerate() {
             let path = folder.as_os_str().as_bytes().to_vec();
             self.mounts.push(Mount {
                 path,

@@ -58,7 +58,12 @@ impl Kernel {
         let is_fixed = place.path == path
             && paths.aliases.real_path(path).is_none()
             && !paths.may_claim(path)
-            && !self.boot.private_folders.iter().any(|folder| as_path(path).starts_with(folder));
+            && !self
+                .boot
+                .view
+                .private_folders
+                .iter()
+                .any(|folder| as_path(path).starts_with(folder));
         match place.location {
             // A container gets its own copy before any change.
             Location::Base(_) => Some(Stamp::Real(place.path, Vec::new())),

@@ -171,13 +171,13 @@ impl Files {
 
     /// Creates the temporary files of the last life.
     pub(super) fn restore_temporary_files(&mut self, boot: &Boot) -> io::Result<()> {
-        self.doubts.clone_from(&boot.survivors.doubts);
-        self.started_at = boot.survivors.started_at;
-        for path in &boot.survivors.claimed {
+        self.doubts.clone_from(&boot.past.survivors.doubts);
+        self.started_at = boot.past.survivors.started_at;
+        for path in &boot.past.survivors.claimed {
             self.paths.overlay.claim(path)?;
         }
         let mut modes = Vec::new();
-        for file in &boot.survivors.files {
+        for file in &boot.past.survivors.files {
             self.paths.hide_host_file(&file.path);
             let Some(real) = self.paths.own_path(&file.path) else { continue };
             let path = as_path(&real);
@@ -197,7 +197,7 @@ impl Files {
             self.synced_elsewhere.extend(file.is_synced.then_some(number));
             modes.extend((kind != FileType::Symlink).then_some((real, file.mode)));
         }
-        if let Some(path) = &boot.survivors.lost {
+        if let Some(path) = &boot.past.survivors.lost {
             let path = as_path(path).display();
             emit(Output::Warning(format!(
                 "the reboot has removed temporary files, such as `{path}`"
@@ -267,7 +267,7 @@ impl Kernel {
             self.files.collect_file(as_path(&real), &path, &mut survivors, is_cut);
         }
         let keys = self.ipc.segments.keys().chain(self.ipc.semaphores.keys());
-        survivors.keys = keys.chain(self.boot.survivors.keys.iter().copied()).collect();
+        survivors.keys = keys.chain(self.boot.past.survivors.keys.iter().copied()).collect();
         survivors.keys.remove(&libc::IPC_PRIVATE);
         emit(Output::Survivors(Box::new(survivors)));
     }
@@ -332,7 +332,7 @@ impl Kernel {
 
     /// Leaves the run without a verdict if a program asks for shared memory or semaphores of an earlier life.
     pub(crate) fn verify_new_key(&mut self, key: i32, is_exclusive: bool) {
-        if self.boot.survivors.keys.remove(&key) && !is_exclusive {
+        if self.boot.past.survivors.keys.remove(&key) && !is_exclusive {
             let what = "System V memory or semaphores of its last life";
             self.report_unsupported(format!("asks for {what}, which is not simulated"));
         }

@@ -42,7 +42,7 @@ struct Origin {
 struct OriginKind {
     /// Whether the template has loaded the running executable.
     is_guest: bool,
-    /// See [`Boot::family`].
+    /// See [`SnapshotUse::family`](crate::SnapshotUse::family).
     has_family: bool,
 }
 
@@ -111,7 +111,7 @@ pub(crate) struct Start {
 impl Start {
     pub(crate) fn new(boot: &Boot, program: &FirstProgram) -> io::Result<Start> {
         let is_guest = matches!(program, FirstProgram::Guest(_));
-        let origin = OriginKind { is_guest, has_family: boot.family.is_some() };
+        let origin = OriginKind { is_guest, has_family: boot.snapshots.family.is_some() };
         let (blocks, segments) = blocks::store(&boot.files, origin)?;
         let message = encode(&(boot, program, blocks))?;
         Ok(Start {

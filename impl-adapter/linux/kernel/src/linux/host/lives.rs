@@ -1,6 +1,6 @@
 //! The earlier lives of machines that a thread keeps: the record of each, and its frozen processes.
 //!
-//! The threads of a [family](crate::Boot::family) share their records, and one that lacks the snapshot of a setup takes an
+//! The threads of a [family](crate::SnapshotUse::family) share their records, and one that lacks the snapshot of a setup takes an
 //! idle one from another. Two threads cannot use one snapshot at once: its copies share the kernel's memory and
 //! descriptors with it.
 

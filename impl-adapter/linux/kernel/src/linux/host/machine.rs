@@ -46,7 +46,7 @@ enum Freezing {
 }
 
 /// One life of a node. Dropping it kills its processes, so no destructor of a program runs, and removes its
-/// files. Without a [`Boot::family`], the processes are also killed when the thread ends that started it.
+/// files. Without a [`SnapshotUse::family`](crate::SnapshotUse::family), the processes are also killed when the thread ends that started it.
 pub struct Machine {
     start: Start,
     stage: Stage,
@@ -93,12 +93,13 @@ impl Machine {
         let is_compared = comparison::is_running();
         let logged = is_compared.then(|| Boot { logs_calls: true, ..boot.clone() });
         let start = Start::new(logged.as_ref().unwrap_or(boot), program)?;
-        let is_kept = boot.keeps_snapshot
+        let is_kept = boot.snapshots.keeps_snapshot
             && !is_compared
             && lives::may_freeze(boot.node)
             && std::env::var_os("SCHISM_SNAPSHOTS").is_none_or(|value| value != "off");
-        let leads = if is_kept { lives::find(&start, boot.shares_events) } else { Vec::new() };
-        let freezing = if is_kept && boot.shares_events {
+        let leads =
+            if is_kept { lives::find(&start, boot.snapshots.shares_events) } else { Vec::new() };
+        let freezing = if is_kept && boot.snapshots.shares_events {
             Freezing::Anywhere
         } else if start.is_first_life && (!leads.is_empty() || is_kept && lives::is_cold()) {
             // So a single run pays nothing, and two runs of one schedule show whether its start repeats.
@@ -111,11 +112,11 @@ impl Machine {
         } else {
             Stage::Running(Processes::start(&start)?)
         };
-        let own = boot.names.iter().find(|(_, node)| *node == boot.node);
+        let own = boot.network.names.iter().find(|(_, node)| *node == boot.node);
         Ok(Machine {
             start,
             stage,
-            aliases: boot.aliases.clone(),
+            aliases: boot.view.aliases.clone(),
             name: own.map_or("a client", |(name, _)| name).to_owned(),
             record: Record::default(),
             mark: None,
@@ -131,7 +132,7 @@ impl Machine {
         self.recording.insert(Recording::new(self.start.clone())).clone()
     }
 
-    /// Ends the set-up with a snapshot, if [`Boot::keeps_snapshot`] is set and this thread has seen the same start
+    /// Ends the set-up with a snapshot, if [`SnapshotUse::keeps_snapshot`](crate::SnapshotUse::keeps_snapshot) is set and this thread has seen the same start
     /// before. Later machines of this thread with that start and the same events skip the work up to here. Their
     /// results are those of a cold start. Only the first mark counts.
     pub fn mark(&mut self) {

@@ -56,7 +56,7 @@ pub(crate) fn report(error: &io::Error) {
 mod tests {
     use super::*;
     use crate::packet::{Header, SegmentKind};
-    use crate::{Boot, Clocks, Command, Input, Machine, Output, Packet};
+    use crate::{Boot, BootNetwork, Clocks, Command, Input, Machine, Output, Packet};
     use schism_linux_types::{FOLDER, address_of};
 
     #[test]
@@ -64,7 +64,11 @@ mod tests {
         let script = format!("exec 3<>/dev/tcp/{}/80", address_of(2));
         let arguments = ["/bin/bash", "-c", &script].map(Into::into).to_vec();
         let command = Command { arguments, directory: FOLDER.into() };
-        let boot = Boot { node: 1, names: vec![("n2".to_owned(), 2)], ..Boot::default() };
+        let boot = Boot {
+            node: 1,
+            network: BootNetwork { names: vec![("n2".to_owned(), 2)], ..BootNetwork::default() },
+            ..Boot::default()
+        };
         let mut machine = Machine::start_command(&boot, &command).expect("it starts");
         let mut clocks = Clocks { now: 0, jumped: 0 };
         let syn = loop {

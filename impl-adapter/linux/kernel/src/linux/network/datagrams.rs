@@ -235,7 +235,8 @@ impl Kernel {
             return fail(EINVAL);
         }
         if !is_local && packet.marks.hops > 0 {
-            let nodes: BTreeSet<u8> = self.boot.names.iter().map(|(_, node)| *node).collect();
+            let nodes: BTreeSet<u8> =
+                self.boot.network.names.iter().map(|(_, node)| *node).collect();
             for node in nodes.into_iter().filter(|node| *node != self.boot.node) {
                 emit(Output::Packet(Packet { copy_for: Some(node), ..packet.clone() }));
             }

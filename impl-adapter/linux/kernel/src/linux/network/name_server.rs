@@ -124,7 +124,7 @@ impl Kernel {
     }
 
     fn nodes_with_name(&self, name: &str) -> Vec<u8> {
-        let names = self.boot.names.iter();
+        let names = self.boot.network.names.iter();
         let found =
             names.filter(|(known, _)| known.trim_end_matches('.').eq_ignore_ascii_case(name));
         found.map(|(_, node)| *node).collect()
@@ -176,7 +176,7 @@ impl Kernel {
         let Question { name, kind, .. } = question;
         if *kind == NAME_OF_ADDRESS {
             let node = question.address().and_then(|it| node_at(self.internal_address(it)));
-            let names = self.boot.names.iter().filter(|(_, known)| Some(*known) == node);
+            let names = self.boot.network.names.iter().filter(|(_, known)| Some(*known) == node);
             // A node of a role is also known by its number, but that is not its host name.
             let known = names.min_by_key(|(name, number)| *name == format!("n{number}"));
             let labels = known.ok_or(Failure::NoSuchName)?.0.split('.').chain([""]);

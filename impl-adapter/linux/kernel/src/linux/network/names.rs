@@ -59,19 +59,19 @@ impl Kernel {
 
     /// The address in packets for one that a program uses. They differ for the fixed address of a container.
     pub(crate) fn internal_address(&self, address: IpAddr) -> IpAddr {
-        let fixed = self.boot.addresses.fixed.iter().find(|(fixed, _)| *fixed == address);
+        let fixed = self.boot.network.addresses.fixed.iter().find(|(fixed, _)| *fixed == address);
         fixed.map_or(address, |(_, node)| self.faults.address_of(*node))
     }
 
     /// The inverse of [`Kernel::internal_address`].
     pub(crate) fn visible_address(&self, address: Ipv4Addr) -> Ipv4Addr {
-        let mut all = self.boot.addresses.fixed.iter();
+        let mut all = self.boot.network.addresses.fixed.iter();
         all.find(|(_, node)| Some(*node) == node_at(address.into())).map_or(address, |it| it.0)
     }
 
     /// The container behind a published port. A program that has the port on this machine comes first.
     fn forward(&self, peer: SocketAddr, is_udp: bool) -> Option<SocketAddr> {
-        let addresses = &self.boot.addresses;
+        let addresses = &self.boot.network.addresses;
         let find = |is_udp| {
             addresses.published.iter().find(|it| it.port == peer.port() && it.is_udp == is_udp)
         };
@@ -85,7 +85,7 @@ impl Kernel {
 
     /// The address of the machine that an address of the shared loopback stands for.
     fn route(&self, address: SocketAddr) -> SocketAddr {
-        if !self.boot.shares_loopback || address.ip() != Ipv4Addr::LOCALHOST {
+        if !self.boot.network.shares_loopback || address.ip() != Ipv4Addr::LOCALHOST {
             return address;
         }
         let node = port_owner(address.port()).unwrap_or(self.boot.node);
@@ -103,7 +103,7 @@ impl Kernel {
         if let Some(place) = place
             && let Some(ip) = from_bytes::<[u8; 4]>(place).map(Ipv4Addr::from)
         {
-            let is_shared = self.boot.shares_loopback && node_at(ip.into()).is_some();
+            let is_shared = self.boot.network.shares_loopback && node_at(ip.into()).is_some();
             let visible = if is_shared { Ipv4Addr::LOCALHOST } else { self.visible_address(ip) };
             place.copy_from_slice(&visible.octets());
         }

@@ -329,7 +329,7 @@ impl Kernel {
 
     /// Informs the sockets that watch addresses that the node has moved.
     pub(crate) fn announce_move(&mut self, old: IpAddr) {
-        if self.boot.addresses.fixed.iter().any(|(_, node)| *node == self.boot.node) {
+        if self.boot.network.addresses.fixed.iter().any(|(_, node)| *node == self.boot.node) {
             return;
         }
         let changes = [(RTM_DELADDR, old), (RTM_NEWADDR, self.network.address)];

@@ -146,7 +146,7 @@ fn uuid(seed: u64) -> String {
 }
 
 fn boot_id(boot: &crate::Boot) -> String {
-    uuid(u64::from(boot.reboots) << 8 | u64::from(boot.node))
+    uuid(u64::from(boot.past.reboots) << 8 | u64::from(boot.node))
 }
 
 fn new_uuid(kernel: &Kernel) -> String {

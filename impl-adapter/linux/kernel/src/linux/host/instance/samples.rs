@@ -20,8 +20,8 @@ impl Kernel {
     }
 
     fn sample_current_thread(&mut self) -> Sample {
-        let own = || self.boot.names.iter().find(|(_, node)| *node == self.boot.node);
-        let node = self.boot.host_name.clone().or_else(|| Some(own()?.0.clone()));
+        let own = || self.boot.network.names.iter().find(|(_, node)| *node == self.boot.node);
+        let node = self.boot.network.host_name.clone().or_else(|| Some(own()?.0.clone()));
         let (id, name) = (self.threads.current().id, self.threads.current().name);
         let thread = String::from_utf8_lossy(&name).replace('\0', "");
         Sample { node, thread, stack: self.stack_of(id) }
@@ -30,7 +30,8 @@ impl Kernel {
     /// Sends a sample if one is due. Returns `None` if the test ends the machine.
     pub(in crate::linux) fn send_due_sample(&mut self) -> Option<()> {
         let Sampling { is_on, last_tick } = self.host.sampling;
-        let is_wanted = is_on || self.boot.family.is_some() && !self.code.debugger.is_attached;
+        let is_wanted =
+            is_on || self.boot.snapshots.family.is_some() && !self.code.debugger.is_attached;
         if !is_wanted || self.runner.ticks() < last_tick + TICKS_PER_SAMPLE {
             return Some(());
         }
