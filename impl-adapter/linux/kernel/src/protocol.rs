@@ -128,15 +128,13 @@ impl Boot {
     /// The value of [`FileView::private_folders`] for an ordinary host. Packages create their directories in `/run` at
     /// each boot, so a machine has those of this computer.
     #[must_use]
-    pub fn usual_private_folders(has_own_run: bool) -> Vec<PathBuf> {
+    pub fn usual_private_folders() -> Vec<PathBuf> {
         let mut folders = vec![PathBuf::from("/tmp"), PathBuf::from("/var/tmp")];
-        if has_own_run {
-            let entries = std::fs::read_dir(RUN).into_iter().flatten().flatten();
-            let directories = entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir()));
-            let mut paths = BTreeSet::from_iter(directories.map(|entry| entry.path()));
-            paths.insert(PathBuf::from(RUN).join("lock"));
-            folders.extend(paths.into_iter().chain([RUN.into()]));
-        }
+        let entries = std::fs::read_dir(RUN).into_iter().flatten().flatten();
+        let directories = entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir()));
+        let mut paths = BTreeSet::from_iter(directories.map(|entry| entry.path()));
+        paths.insert(PathBuf::from(RUN).join("lock"));
+        folders.extend(paths.into_iter().chain([RUN.into()]));
         folders
     }
 
