@@ -11,9 +11,9 @@ use openraft::entry::RaftPayload;
 use openraft::{
     CommittedLeaderId, LogId, Membership, RaftLogId, RaftTypeConfig, StoredMembership, Vote,
 };
-use schism_history::internal::hasher::StableHasher;
 use schism::{Fact, NodeId, RequestId};
 use schism_files::Operation;
+use schism_history::internal::hasher::StableHasher;
 use schism_reference::fact;
 use schism_reference::fact::{Config, NodeSet};
 use std::any::Any;

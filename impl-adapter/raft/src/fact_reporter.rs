@@ -12,8 +12,8 @@
 use crate::state_machine::Command;
 use ::raft::eraftpb::{Entry, Message, MessageType};
 use schism::fact::ProtocolMessage;
-use schism_history::internal::hasher::StableHasher;
 use schism::{Fact, Io, Node, NodeId};
+use schism_history::internal::hasher::StableHasher;
 use schism_reference::fact;
 use std::hash::Hasher;
 

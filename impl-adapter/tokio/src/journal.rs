@@ -2,8 +2,8 @@
 //! which states the store may have.
 
 use schism::verdict::Violation;
-use schism_history::internal::failure_name::message_pattern;
 use schism_history::internal::durability::{Loss, PROPERTY};
+use schism_history::internal::failure_name::message_pattern;
 use serde::{Deserialize, Serialize};
 
 /// The transitions of a case that the store may still have.

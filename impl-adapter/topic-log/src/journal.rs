@@ -4,8 +4,8 @@
 //! A power loss can tear the last record. Since a file cannot be truncated, writing continues in the
 //! next one: `t1/0`, `t1/0.1`.
 
-use schism_history::internal::hasher::StableHasher;
 use schism::{ClientId, Io, Node, RequestId};
+use schism_history::internal::hasher::StableHasher;
 use std::hash::Hasher;
 
 /// A record of a partition.

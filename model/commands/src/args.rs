@@ -372,7 +372,7 @@ pub(crate) struct ScenarioOptions {
     pub runs: Option<u32>,
     /// Run the scenarios on this target instead of their
     /// own
-    #[arg(long, value_name = "TARGET", verbatim_doc_comment)]
+    #[arg(long, alias = "target", value_name = "TARGET", verbatim_doc_comment)]
     pub on: Option<String>,
     /// Write the metrics and faults of one scenario to
     /// FILE, for Prometheus

@@ -3,7 +3,10 @@
 use super::{UNKNOWN, describe_error};
 use clap::Parser;
 use schism_commands::Streams;
-use schism_linux_kernel::{Boot, Clocks, Command, DebugOptions, Ending, Input, Limits, Machine, Output, Recording, Stream, FileView, BootNetwork, StandardStreams};
+use schism_linux_kernel::{
+    Boot, BootNetwork, Clocks, Command, DebugOptions, Ending, FileView, Input, Limits, Machine,
+    Output, Recording, StandardStreams, Stream,
+};
 use std::ffi::OsString;
 use std::io::{ErrorKind, IsTerminal, Read};
 use std::time::Duration;
@@ -76,29 +79,23 @@ impl Run {
 
     fn boot(&self) -> Result<Boot, String> {
         Ok(Boot {
-node: 1,
-seed: self.seed,
-environment: self.environment()?,
-limits: Limits {
+            node: 1,
+            seed: self.seed,
+            environment: self.environment()?,
+            limits: Limits {
                 computing: u64::from(self.compute_limit) * SECOND,
                 busy: 600 * SECOND,
                 ..Limits::default()
             },
-logs_calls: self.log_calls,
-network: BootNetwork {
-names: vec![("n1".to_owned(), 1)],
-..BootNetwork::default()
-},
-view: FileView {
-private_folders: [Boot::usual_private_folders(), vec!["/dev/shm".into()]].concat(),
-..FileView::default()
-},
-streams: StandardStreams {
-has_raw_streams: true,
-..StandardStreams::default()
-},
-..Boot::default()
-})
+            logs_calls: self.log_calls,
+            network: BootNetwork { names: vec![("n1".to_owned(), 1)], ..BootNetwork::default() },
+            view: FileView {
+                private_folders: [Boot::usual_private_folders(), vec!["/dev/shm".into()]].concat(),
+                ..FileView::default()
+            },
+            streams: StandardStreams { has_raw_streams: true, ..StandardStreams::default() },
+            ..Boot::default()
+        })
     }
 }
 

@@ -35,16 +35,10 @@ pub use linux::{
 pub use packet::{Header, Packet, SegmentKind};
 pub use ports::{PORT_OWNERS, server_ports};
 pub use protocol::{
-    Feature,
     Boot, BootNetwork, Circumstances, Clocks, Command, Conditions, DiskFaults, Ending, EndlessLoop,
-    ErrorExit, FileEffect, FileView, Hits, Input, Job, JobExit, JobId, JobKind, Limits,
+    ErrorExit, Feature, FileEffect, FileView, Hits, Input, Job, JobExit, JobId, JobKind, Limits,
     Nanoseconds, Output, OutputKind, PastLives, ProcessRole, SnapshotUse, StandardStreams, Step,
     Stream, Usage, exhausts_computer,
-};
-pub use schism_linux_types::{
-    Addresses, Alias, Base, Container, FOLDER, GATEWAY, ImageFile, ImageRoot, JobRoot, Listing,
-    Mount, PublishedPort, START_DATE, SharedUse, SharedUseKind, User, address_of, follow_links,
-    node_at,
 };
 pub use stack::{Crash, Frame, Stack, crash_signal_name, describe_frames, own_functions};
 pub use survivors::Survivors;

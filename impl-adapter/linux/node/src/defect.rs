@@ -1,8 +1,8 @@
 //! A crash, a sanitizer's report or a fatal line, and the failure that it becomes in every kind of run.
 
-use schism_history::internal::failure_name::{CRASH, FATAL_LINE, SANITIZER_REPORT};
 use schism::verdict::{Failure, Violation};
 use schism::{NodeId, Time};
+use schism_history::internal::failure_name::{CRASH, FATAL_LINE, SANITIZER_REPORT};
 use schism_linux_kernel::{Crash, crash_signal_name, describe_frames, own_functions};
 use std::fmt::Display;
 

@@ -2,8 +2,8 @@
 
 use crate::has_exception_banner;
 use schism::NodeId;
-use schism_history::internal::failure_name::message_pattern;
 use schism_core::warning::{Warning, WarningKind, Weight};
+use schism_history::internal::failure_name::message_pattern;
 use schism_linux_kernel::{Ending, ErrorExit, ProcessRole};
 use schism_linux_types::without_colours;
 

@@ -2,8 +2,8 @@
 //! stack trace alone may be that of an exception which the program has handled and logged.
 
 use schism::NodeId;
-use schism_history::internal::failure_name::message_pattern;
 use schism_core::warning::{Warning, WarningKind, Weight};
+use schism_history::internal::failure_name::message_pattern;
 use schism_linux_kernel::Circumstances;
 use schism_linux_types::without_colours;
 

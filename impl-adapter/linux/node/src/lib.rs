@@ -30,4 +30,3 @@ pub use link::{
 pub use machine::{Launch, NODES_MAX, NodeMachine, Program, Timer};
 pub use output::{is_logging, log, log_own};
 pub use scanner::OutputScanner;
-pub use schism_linux_types::{fact_of_object, without_colours};

@@ -17,9 +17,8 @@ use schism_core::fault::{HostFault, SupervisedExit};
 use schism_core::node::{LateStart, RemotePanic, Unreliable};
 use schism_core::warning::{Survey, SurveyScope, Warning, WarningKind, Weight};
 use schism_linux_kernel::{
-    Feature,
-    Boot, Clocks, Ending, ErrorExit, FACT_FILE, Input, Machine, Nanoseconds, Output, Packet,
-    PastLives, SnapshotUse, Step, Survivors,
+    Boot, Clocks, Ending, ErrorExit, FACT_FILE, Feature, Input, Machine, Nanoseconds, Output,
+    Packet, PastLives, SnapshotUse, Step, Survivors,
 };
 use schism_linux_types::{address_of, without_colours};
 use schism_recording::own_note::OwnNote;

@@ -25,7 +25,7 @@ mod memory_folder;
 pub use linux::local;
 pub use linux::{TracedFolder, TracedProgram};
 pub use memory_folder::MemoryFolder;
-pub use schism_files_core::CallError;
+use schism_files_core::CallError;
 
 /// The end of the description of a lost call that was made before [`TracedFolder::end_set_up`].
 pub const FROM_SET_UP: &str = "; this call was part of the set-up";

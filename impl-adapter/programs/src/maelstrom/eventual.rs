@@ -5,9 +5,9 @@ use super::workload::{Workload, WrongAnswer, final_answers};
 use schism::NodeId;
 use schism::history::{History, Operation, Outcome};
 use schism::spec::workload::{self, AnyWorkload, Op};
-use schism_history::internal::failure_name::LOST_ELEMENT;
 use schism_history::anomaly::{Finding, Names};
 use schism_history::eventual::{self, NO_SUM};
+use schism_history::internal::failure_name::LOST_ELEMENT;
 
 /// The key of the only set or counter.
 pub(super) const KEY: u64 = 1;

@@ -3,8 +3,8 @@
 use super::{MaelstromNode, Workload};
 use crate::output::last_words_of;
 use schism::verdict::{Failure, Verdict, Violation};
-use schism_history::internal::failure_name::NODE_EXIT;
 use schism_core::secrets::{Secrets, without_digests};
+use schism_history::internal::failure_name::NODE_EXIT;
 use schism_linux_node::Defect;
 use schism_properties::judge::Property;
 use schism_recording::observation::Observation;

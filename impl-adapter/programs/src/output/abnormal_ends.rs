@@ -6,10 +6,10 @@
 
 use super::telling_lines::ends_with_backtrace;
 use super::{cause_of_end, last_life, last_lines_of};
-use schism_history::internal::failure_name::message_pattern;
 use schism::{NodeId, Time};
 use schism_core::fault::FaultKind;
 use schism_core::warning::{Warning, WarningKind, Weight};
+use schism_history::internal::failure_name::message_pattern;
 use schism_linux_kernel::{ErrorExit, ProcessRole};
 use schism_linux_node::{Defect, has_exception_banner};
 use schism_recording::behaviour::Topic;

@@ -33,7 +33,10 @@ use schism_core::fault::{
 };
 use schism_core::run_options::RunOptions;
 use schism_core::schedule::Action;
-use schism_linux_kernel::{ASSERTION_FILE, Boot, IS_SUPPORTED, Limits, Machine, server_ports, FileView, BootNetwork, SnapshotUse};
+use schism_linux_kernel::{
+    ASSERTION_FILE, Boot, BootNetwork, FileView, IS_SUPPORTED, Limits, Machine, SnapshotUse,
+    server_ports,
+};
 use schism_linux_types::{Alias, JobRoot};
 use schism_recording::scrape::{CPU_SECONDS, MEMORY_BYTES};
 use schism_search::any_node::AnyOp;
@@ -130,30 +133,27 @@ impl Simulated {
             environment.push(("ANTITHESIS_STOP_FAULTS".to_owned(), program.to_owned()));
         }
         Boot {
-environment,
-sdk_library: Some(SDK_LIBRARY.to_vec()),
-date: *self.date.get_or_init(|| self.system.start_date()),
-limits: Limits { busy: BUSY_MAX.as_nanos() as u64, ..Limits::default() },
-version: Some(self.kernel.to_byte()),
-network: BootNetwork {
-names: self.system.host_names(self.system.nodes, None),
-addresses: self.system.addresses(None),
-shares_loopback: self.system.network == NetworkKind::Proxy,
-..BootNetwork::default()
-},
-view: FileView {
-private_folders: Boot::usual_private_folders(),
-// In real time, nodes would share these files.
-            has_overlay: self.system.time == Some(TimeKind::Virtual),
-aliases: paths.aliases.clone(),
-..FileView::default()
-},
-snapshots: SnapshotUse {
-family: Some(self.family),
-..SnapshotUse::default()
-},
-..Boot::default()
-}
+            environment,
+            sdk_library: Some(SDK_LIBRARY.to_vec()),
+            date: *self.date.get_or_init(|| self.system.start_date()),
+            limits: Limits { busy: BUSY_MAX.as_nanos() as u64, ..Limits::default() },
+            version: Some(self.kernel.to_byte()),
+            network: BootNetwork {
+                names: self.system.host_names(self.system.nodes, None),
+                addresses: self.system.addresses(None),
+                shares_loopback: self.system.network == NetworkKind::Proxy,
+                ..BootNetwork::default()
+            },
+            view: FileView {
+                private_folders: Boot::usual_private_folders(),
+                // In real time, nodes would share these files.
+                has_overlay: self.system.time == Some(TimeKind::Virtual),
+                aliases: paths.aliases.clone(),
+                ..FileView::default()
+            },
+            snapshots: SnapshotUse { family: Some(self.family), ..SnapshotUse::default() },
+            ..Boot::default()
+        }
     }
 
     fn boot_of_node(&self, own: Option<&RoleContainer>, io: &Io<Server>) -> Boot {
@@ -163,18 +163,13 @@ family: Some(self.family),
         let addresses = self.system.addresses(Some(io.id()));
         let container = own.map(|own| own.container.clone());
         let probes = self.code.probed_file().filter(|_| io.host.options.has_probes);
-let usual = self.boot();
+        let usual = self.boot();
         Boot {
-container,
-probes,
-network: BootNetwork {
-host_name,
-names,
-addresses,
-..usual.network
-},
-..usual
-}
+            container,
+            probes,
+            network: BootNetwork { host_name, names, addresses, ..usual.network },
+            ..usual
+        }
     }
 
     /// The containers that can run on the machine of a node: its own, and those of jobs.
@@ -194,14 +189,8 @@ addresses,
 
     fn prepared_files(&self, words: &[String]) -> PreparedFiles {
         // The nodes get only the disk of this machine.
-let usual = self.boot();
-        let mut boot = Boot {
-view: FileView {
-has_overlay: false,
-..usual.view
-},
-..usual
-};
+        let usual = self.boot();
+        let mut boot = Boot { view: FileView { has_overlay: false, ..usual.view }, ..usual };
         boot.view.private_folders.push("/dev/shm".into());
         let limit = self.system.command_limit();
         let run = || prepare::run_once(boot, words, limit).map(Arc::from);

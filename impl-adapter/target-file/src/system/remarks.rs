@@ -3,9 +3,9 @@
 use super::{NodeSpec, Role, RoleKeys, SystemKeys, Topology};
 use crate::sources::read_text;
 use crate::template::Template;
-use schism_history::internal::failure_name::{FATAL_LINE, LOST_WRITE_OF_WRITER, NOT_HEALTHY};
 use schism::{Fact, Node};
 use schism_core::secrets::{Secrets, is_secret_name, is_secret_setting, secret_parts};
+use schism_history::internal::failure_name::{FATAL_LINE, LOST_WRITE_OF_WRITER, NOT_HEALTHY};
 use schism_recording::trace::{Detector, ProgramRemarks, Trace};
 use std::io::Write;
 use std::path::Path;

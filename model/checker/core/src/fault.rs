@@ -2,8 +2,8 @@
 
 use crate::availability::Availability;
 use schism_history::id::{ClientId, NodeId};
-use schism_history::seed::Ratio;
 use schism_history::internal::text::DurationText;
+use schism_history::seed::Ratio;
 use schism_history::time::micros;
 use std::fmt;
 use std::time::Duration;

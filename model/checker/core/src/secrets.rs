@@ -9,10 +9,10 @@ mod tests;
 
 use forms::{declared_secrets, printed_secrets};
 pub use forms::{is_secret_name, is_secret_setting};
-use schism_history::internal::masks::{find_masks, mask_of_declared};
-pub use schism_history::internal::masks::{mask_of_value, mask_of_words, without_digests};
 pub use schism_history::internal::failure_name::MASK;
 use schism_history::internal::failure_name::message_pattern;
+use schism_history::internal::masks::{find_masks, mask_of_declared};
+pub use schism_history::internal::masks::{mask_of_value, mask_of_words, without_digests};
 use std::fmt::Write as _;
 use std::ops::Range;
 

@@ -13,8 +13,8 @@ pub use services::CLIENTS;
 
 use schism_core::availability::AVAILABLE;
 use schism_core::schedule::parse_duration;
-use schism_history::numbers::{format_count, format_number};
 use schism_history::internal::text::DurationText;
+use schism_history::numbers::{format_count, format_number};
 use schism_history::time::micros;
 use std::collections::BTreeMap;
 use std::time::Duration;

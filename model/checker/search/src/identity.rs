@@ -7,9 +7,9 @@ use schism_core::fault::{Fault, FaultKind, Nemesis, Target};
 use schism_core::node::Node;
 use schism_core::schedule::{Action, Schedule};
 use schism_history::id::NodeId;
+use schism_history::internal::failure_name::message_pattern;
 use schism_history::seed::Seed;
 use schism_history::verdict::{Failure, Violation};
-use schism_history::internal::failure_name::message_pattern;
 use schism_recording::trace::{FaultHit, MessageFault, StepRecord, TEST_PROPERTY, Trace};
 use std::collections::BTreeSet;
 

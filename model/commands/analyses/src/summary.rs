@@ -5,9 +5,9 @@ use schism::spec::Spec;
 use schism::spec::object::{Object, ObjectKind, Op, Value};
 use schism::spec::workload::AnyWorkload;
 use schism_history::evidence::Evidence;
-use schism_history::internal::read_back::ReadBack;
 use schism_history::formats::history_builder::{HistoryBuilder, RecordedHistory, initial_write};
 use schism_history::formats::{HistoryReader, KeyNames};
+use schism_history::internal::read_back::ReadBack;
 use schism_report::explain::format_count;
 
 /// The facts about the file itself.

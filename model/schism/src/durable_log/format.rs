@@ -2,8 +2,8 @@
 
 use super::records::{read_numbers, write_numbers};
 use crate::fact::{self, Config, NodeSet};
-use schism_history::internal::hasher::StableHasher;
 use crate::{Fact, RequestId};
+use schism_history::internal::hasher::StableHasher;
 use std::hash::Hasher;
 
 /// The index and the term of an entry.

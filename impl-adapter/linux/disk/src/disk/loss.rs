@@ -109,7 +109,8 @@ pub struct Loss {
 pub struct Rules(pub BTreeMap<Rule, BTreeSet<PathBuf>>);
 
 impl Rules {
-    fn add(&mut self, rule: Rule, path: &Path) {
+    /// Notes that the loss has relied on a rule for this file.
+    pub fn add(&mut self, rule: Rule, path: &Path) {
         self.0.entry(rule).or_default().insert(path.to_owned());
     }
 

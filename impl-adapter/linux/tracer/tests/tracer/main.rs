@@ -2,7 +2,8 @@
 #![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 #![expect(clippy::disallowed_methods, reason = "the programs run in real time")]
 
-use schism_files_tracer::{CallError, CallFault, Damage, PowerLoss, TracedFolder, TracedProgram};
+use schism_files_core::CallError;
+use schism_files_tracer::{CallFault, Damage, PowerLoss, TracedFolder, TracedProgram};
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};

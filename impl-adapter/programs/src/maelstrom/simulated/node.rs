@@ -10,7 +10,10 @@ use schism::history::Outcome;
 use schism::{Event, Io, Node, NodeId, Role, Seed};
 use schism_core::node::RemotePanic;
 use schism_core::warning::{Survey, SurveyScope};
-use schism_linux_kernel::{Boot, Command, Ending, Input, Limits, Machine, Output, Step, Stream, FileView, SnapshotUse, StandardStreams};
+use schism_linux_kernel::{
+    Boot, Command, Ending, FileView, Input, Limits, Machine, Output, SnapshotUse, StandardStreams,
+    Step, Stream,
+};
 use schism_linux_node::{self as linux, Defect, Launch, NodeMachine, Program};
 use schism_linux_types::FOLDER;
 use schism_recording::trace::Panic;
@@ -68,22 +71,16 @@ impl SimulatedNode {
             directory: std::env::current_dir().unwrap_or_else(|_| "/".into()),
         };
         let boot = Boot {
-environment: environment(),
-limits: Limits { busy: BUSY_MAX.as_nanos() as u64, ..Limits::default() },
-view: FileView {
-private_folders: vec!["/tmp".into(), "/var/tmp".into()],
-..FileView::default()
-},
-streams: StandardStreams {
-has_raw_streams: true,
-has_piped_input: true
-},
-snapshots: SnapshotUse {
-keeps_snapshot: true,
-..SnapshotUse::default()
-},
-..Boot::default()
-};
+            environment: environment(),
+            limits: Limits { busy: BUSY_MAX.as_nanos() as u64, ..Limits::default() },
+            view: FileView {
+                private_folders: vec!["/tmp".into(), "/var/tmp".into()],
+                ..FileView::default()
+            },
+            streams: StandardStreams { has_raw_streams: true, has_piped_input: true },
+            snapshots: SnapshotUse { keeps_snapshot: true, ..SnapshotUse::default() },
+            ..Boot::default()
+        };
         let start = &|boot: &Boot| Machine::start_command(boot, &command);
         let launch =
             Launch { boot, start, grace_period: GRACE_PERIOD, unsupported: Arc::default() };

@@ -220,7 +220,8 @@ where
         for (index, set) in sets.iter().enumerate().skip(1) {
             let has_changed =
                 self.set_up.first_digests.get(index).is_some_and(|first| first != set);
-            let nodes = schism_history::internal::text::join_nodes(set.iter().map(|digest| digest.node));
+            let nodes =
+                schism_history::internal::text::join_nodes(set.iter().map(|digest| digest.node));
             let text = format!("whether the `digest` of {nodes} changes with their data");
             let account = &mut self.state.recorder.trace.remarks.account;
             account.count_detection(&format!("digest of {nodes}"), has_changed, &text);

@@ -7,7 +7,6 @@
 use crate::output::abnormal_ends::{AbnormalEnd, Disturbance, Situation};
 use crate::output::last_error_of;
 use crate::processes::system::Topology;
-use schism::verdict;
 use schism::{NodeId, Time};
 use schism_linux_node::Defect;
 use schism_real_time::runner::state::Clause;
@@ -19,7 +18,7 @@ use std::time::Duration;
 
 pub(in crate::processes) const KEEPS_DYING: Clause = Clause {
     property: "converges",
-    name: verdict::KEEPS_DYING,
+    name: schism_history::internal::failure_name::KEEPS_DYING,
     rule: "after all faults have ended, a node that its supervisor restarts stays up",
 };
 

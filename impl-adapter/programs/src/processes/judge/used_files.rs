@@ -2,7 +2,9 @@
 //! So it judges some of its runs again in the simulated kernel, which records each path that a program looks up.
 
 use crate::lock;
-use schism_linux_kernel::{Boot, Clocks, Command, Input, Machine, Output, FileView, BootNetwork, StandardStreams};
+use schism_linux_kernel::{
+    Boot, BootNetwork, Clocks, Command, FileView, Input, Machine, Output, StandardStreams,
+};
 use schism_linux_types::Alias;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -60,23 +62,13 @@ impl Invocation {
         environment.insert("PATH".to_owned(), path);
         environment.remove("TMPDIR");
         let boot = Boot {
-node: 1,
-environment: environment.into_iter().collect(),
-network: BootNetwork {
-names: vec![("n1".to_owned(), 1)],
-..BootNetwork::default()
-},
-view: FileView {
-private_folders: vec!["/tmp".into()],
-aliases,
-..FileView::default()
-},
-streams: StandardStreams {
-has_raw_streams: true,
-..StandardStreams::default()
-},
-..Boot::default()
-};
+            node: 1,
+            environment: environment.into_iter().collect(),
+            network: BootNetwork { names: vec![("n1".to_owned(), 1)], ..BootNetwork::default() },
+            view: FileView { private_folders: vec!["/tmp".into()], aliases, ..FileView::default() },
+            streams: StandardStreams { has_raw_streams: true, ..StandardStreams::default() },
+            ..Boot::default()
+        };
         Machine::start_command(&boot, &command)
     }
 

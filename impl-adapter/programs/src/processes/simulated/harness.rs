@@ -37,7 +37,9 @@ use schism_core::campaign::is_cancelled;
 use schism_core::fault::{ActionTraits, OperatorStep, Standing};
 use schism_core::run_options::RunOptions;
 use schism_core::schedule::Timing;
-use schism_linux_kernel::{Boot, Clocks, Input, JobId, Machine, Output, Packet, FileView, SnapshotUse};
+use schism_linux_kernel::{
+    Boot, Clocks, FileView, Input, JobId, Machine, Output, Packet, SnapshotUse,
+};
 use schism_linux_node::{Arrival, arrival, packet};
 use schism_linux_types::Alias;
 use schism_recording::fact_reader::Leadership;
@@ -328,21 +330,21 @@ impl SystemHarness {
     }
 
     fn start_machine(&self, seed: Seed) -> Result<(), String> {
-let usual = self.system.boot();
+        let usual = self.system.boot();
         let mut boot = Boot {
-node: self.own_id().0 as u8,
-seed: seed.0,
-view: FileView {
-shared_sources: self.observations.volumes.borrow().shared.clone(),
-..usual.view
-},
-snapshots: SnapshotUse {
-keeps_snapshot: self.keeps_snapshot(),
-shares_events: self.options.shares_events,
-..usual.snapshots
-},
-..usual
-};
+            node: self.own_id().0 as u8,
+            seed: seed.0,
+            view: FileView {
+                shared_sources: self.observations.volumes.borrow().shared.clone(),
+                ..usual.view
+            },
+            snapshots: SnapshotUse {
+                keeps_snapshot: self.keeps_snapshot(),
+                shares_events: self.options.shares_events,
+                ..usual.snapshots
+            },
+            ..usual
+        };
         let mut usual: Vec<(String, u8)> =
             self.nodes().map(|it| (it.to_string(), it.0 as u8)).collect();
         usual.retain(|(name, _)| boot.network.names.iter().all(|(alias, _)| alias != name));

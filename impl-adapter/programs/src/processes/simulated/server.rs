@@ -19,7 +19,10 @@ use schism::{ClusterView, Event, Io, Node, NodeId, Role, Time};
 use schism_core::fault::{ActiveStall, END_OF_PREEMPTION, StallEvent};
 use schism_core::node::RemotePanic;
 use schism_core::warning::{Survey, SurveyScope};
-use schism_linux_kernel::{Boot, Command, Ending, ErrorExit, FileEffect, Input, Job, JobExit, JobId, JobKind, Machine, Output, Packet, ProcessRole, Step, Stream, FileView, SnapshotUse};
+use schism_linux_kernel::{
+    Boot, Command, Ending, ErrorExit, FileEffect, FileView, Input, Job, JobExit, JobId, JobKind,
+    Machine, Output, Packet, ProcessRole, SnapshotUse, Step, Stream,
+};
 use schism_linux_node::{Defect, Launch, NodeMachine, Program, Timer, refusal};
 use schism_linux_types::{FOLDER, JobRoot};
 use schism_reference::fact::ReportedFact;
@@ -237,19 +240,18 @@ impl Server {
         }
         Server {
             machine: start_machine(
-                {let usual = system.boot_of_node(own.container(), io);
-Boot {
-stop_signal: own.stop_signal,
-snapshots: SnapshotUse {
-keeps_snapshot,
-..usual.snapshots
-},
-view: FileView {
-shared_sources: observations.volumes.borrow().shared.clone(),
-..usual.view
-},
-..usual
-}},
+                {
+                    let usual = system.boot_of_node(own.container(), io);
+                    Boot {
+                        stop_signal: own.stop_signal,
+                        snapshots: SnapshotUse { keeps_snapshot, ..usual.snapshots },
+                        view: FileView {
+                            shared_sources: observations.volumes.borrow().shared.clone(),
+                            ..usual.view
+                        },
+                        ..usual
+                    }
+                },
                 own.stop_timeout.unwrap_or(GRACE_PERIOD),
                 io,
             ),
@@ -299,19 +301,13 @@ shared_sources: observations.volumes.borrow().shared.clone(),
                 let keeps_snapshot = self.keeps_snapshot;
                 let files = Vec::from_iter((!bytes.is_empty()).then(|| bytes.to_vec().into()));
                 let shared_sources = self.jobs.observations.volumes.borrow().shared.clone();
-let usual = self.system.boot_of_node(None, io);
+                let usual = self.system.boot_of_node(None, io);
                 let boot = Boot {
-files,
-snapshots: SnapshotUse {
-keeps_snapshot,
-..usual.snapshots
-},
-view: FileView {
-shared_sources,
-..usual.view
-},
-..usual
-};
+                    files,
+                    snapshots: SnapshotUse { keeps_snapshot, ..usual.snapshots },
+                    view: FileView { shared_sources, ..usual.view },
+                    ..usual
+                };
                 self.machine = start_machine(boot, GRACE_PERIOD, io);
                 self.jobs
                     .observations

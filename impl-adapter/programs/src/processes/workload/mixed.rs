@@ -7,10 +7,10 @@ use schism::check::Check;
 use schism::internal::External;
 use schism::seed::Draws;
 use schism::spec::kv::{Answer, PutGet};
-use schism_history::internal::kv_counter;
-use schism_history::internal::kv_counter::WithCounters;
 use schism::spec::kv_delete::PutGetDelete;
 use schism::spec::workload::Op;
+use schism_history::internal::kv_counter;
+use schism_history::internal::kv_counter::WithCounters;
 use serde_json::Value;
 
 impl<const DELETES: bool> Workload for WithCounters<DELETES> {

@@ -44,3 +44,13 @@ fn check() -> common::CounterCheck {
 fn it_survives_partitions_and_pauses() {
     check().survives(Nemesis::new().partitions().pauses()).run();
 }
+
+/// docs/FINDINGS.md has the cause. The percentage counts bytes, as that kernel does; the test of the finding
+/// shows the same with whole pages.
+#[test]
+fn a_power_loss_during_an_append_leaves_a_node_that_cannot_start() {
+    let schedule = "nodes 3  quiet  settle 60s  kernel 2  survives power-loss; \
+                    @elected power-loss n1 keeping 32%; @8100ms c2 -> n3 add k1 1";
+    let report = common::replay(check(), schedule);
+    assert!(report.contains("Attempt to read non-existent data of length 0"), "{report}");
+}

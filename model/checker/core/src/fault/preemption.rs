@@ -1,8 +1,8 @@
 //! Says where the threads of a program are preempted, and records where they have stood.
 
 use schism_history::id::NodeId;
-use schism_history::seed::Draws;
 use schism_history::internal::text::DurationText;
+use schism_history::seed::Draws;
 use schism_history::time::{Time, micros};
 use std::fmt;
 use std::time::Duration;

@@ -3,8 +3,8 @@
 use super::Property;
 use schism_core::node::Node;
 use schism_core::warning::{Warning, WarningKind};
-use schism_history::time::Time;
 use schism_history::internal::failure_name::DENIED_WARNING;
+use schism_history::time::Time;
 use schism_history::verdict::{Failure, Verdict, Violation};
 use schism_recording::observation::Observation;
 

@@ -1,7 +1,7 @@
 //! Selects the requests of the quiesce phase that a checker of histories sees.
 
-use schism_history::internal::allowance::try_within_steps;
 use schism_history::history::History;
+use schism_history::internal::allowance::try_within_steps;
 use schism_history::spec::Spec;
 use schism_history::verdict::Verdict;
 

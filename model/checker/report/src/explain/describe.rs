@@ -13,8 +13,8 @@ use schism_core::fault::{
 use schism_core::schedule::size_text;
 use schism_history::history::{Operation, Outcome};
 use schism_history::id::{NodeId, RequestId};
-use schism_history::spec::Spec;
 use schism_history::internal::text::DurationText;
+use schism_history::spec::Spec;
 use schism_history::time::micros;
 use schism_recording::trace::{LinkCount, LossCause};
 use schism_reference::fact::Fact;

@@ -4,9 +4,9 @@
 use super::{SavedFailure, fields, parse_failure};
 use crate::identity::{FaultKinds, Identity, lacks_test_name, message_digest};
 use crate::identity::{digest_of_headline, digest_without_word};
+use schism_history::internal::failure_name::message_pattern;
 use schism_history::internal::masks::without_digests;
 use schism_history::verdict::{Failure, Violation};
-use schism_history::internal::failure_name::message_pattern;
 
 /// The comment with a [`message_digest`].
 const MESSAGE: &str = "message";

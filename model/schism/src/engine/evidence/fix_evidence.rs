@@ -11,8 +11,10 @@ use schism_core::fault::{Fault, TestKind};
 use schism_core::schedule::{Action, Schedule};
 use schism_core::warning::{Warning, WarningKind};
 use schism_history::history::{Operation, Outcome};
+use schism_history::internal::failure_name::{
+    CRASH, FATAL_LINE, LOST_WRITE_OF_WRITER, NODE_EXIT, SANITIZER_REPORT, message_pattern,
+};
 use schism_history::internal::masks::may_be_same_name;
-use schism_history::internal::failure_name::{CRASH, FATAL_LINE, LOST_WRITE_OF_WRITER, NODE_EXIT, SANITIZER_REPORT, message_pattern};
 use schism_history::verdict::{Failure, Verdict};
 use schism_properties::judge::membership::unprovable_clauses;
 use schism_recording::behaviour::{Account, Entry, Topic};

@@ -178,7 +178,7 @@ impl Inspector<Server> for SystemHarness {
             "#!/bin/sh".to_owned(),
             format!("# Starts {name} as it last started in the run. That changes its folder."),
         ];
-        if !self.system.boot().shares_loopback {
+        if !self.system.boot().network.shares_loopback {
             lines.push(format!(
                 "# It had the address {}. This shell has the addresses of all nodes on a loopback of its own:\n\
                  #   unshare -rn sh -c 'ip link set lo up; ip address add 198.18.0.1/15 dev lo; exec sh'",

@@ -10,9 +10,9 @@
 
 use super::{answer, violation};
 use schism_history::history::{Operation, Outcome};
+use schism_history::internal::failure_name::LOST_WRITE;
 use schism_history::spec::access::Hinted;
 use schism_history::spec::{RegisterAccess, Spec};
-use schism_history::internal::failure_name::LOST_WRITE;
 use schism_history::verdict::Violation;
 use schism_recording::trace::LifeChange;
 use std::collections::BTreeMap;
