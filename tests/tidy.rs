@@ -121,23 +121,22 @@ fn dependencies(manifest: &str) -> Vec<(usize, String)> {
     found
 }
 
-const ARCHITECTURE: &str = "docs/ARCHITECTURE.md";
+const REASONS: &str = "docs/dependencies.md";
 
-/// Dependencies without a row in the table of docs/ARCHITECTURE.md, and rows without a dependency.
+/// Dependencies without a row in the table of docs/dependencies.md, and rows without a dependency.
 fn unexplained(manifests: &[(String, String)], page: &str) -> Vec<Violation> {
     // The first cell of a row names one or more packages.
     let row = |(number, line): (usize, &str)| {
         let (names, _) = line.strip_prefix("| `")?.split_once("` | ")?;
         Some(names.split("`, `").map(|name| (number, name.to_owned())).collect::<Vec<_>>())
     };
-    let start = page.lines().position(|line| line == "## Dependencies").unwrap_or(0);
-    let rows: Vec<_> = (1..).zip(page.lines()).skip(start).filter_map(row).flatten().collect();
+    let rows: Vec<_> = (1..).zip(page.lines()).filter_map(row).flatten().collect();
     let mut violations = Vec::new();
     let mut used = Vec::new();
     for (path, manifest) in manifests {
         for (line, name) in dependencies(manifest) {
             if !name.starts_with("schism") && !rows.iter().any(|(_, known)| *known == name) {
-                let reason = format!("add the reason for `{name}` to the table in {ARCHITECTURE}");
+                let reason = format!("add the reason for `{name}` to the table in {REASONS}");
                 violations.push(Violation::new(path, line, reason));
             }
             used.push(name);
@@ -145,7 +144,7 @@ fn unexplained(manifests: &[(String, String)], page: &str) -> Vec<Violation> {
     }
     for (line, name) in rows.iter().filter(|(_, name)| !used.contains(name)) {
         let reason = format!("no package depends on `{name}`");
-        violations.push(Violation::new(ARCHITECTURE, *line, reason));
+        violations.push(Violation::new(REASONS, *line, reason));
     }
     violations
 }
@@ -154,14 +153,14 @@ fn unexplained(manifests: &[(String, String)], page: &str) -> Vec<Violation> {
 fn every_dependency_has_a_reason() {
     let manifests: Vec<_> =
         files("Cargo.toml").into_iter().map(|p| (p.clone(), text(&p))).collect();
-    assert_none(unexplained(&manifests, &text(ARCHITECTURE)));
+    assert_none(unexplained(&manifests, &text(REASONS)));
     let manifest = "[dependencies]\nserde = \"1\"\nclap.workspace = true\n[features]\ncli = []\n";
-    let page = "## Dependencies\n| `clap`, `rand` | arguments and numbers |\n";
+    let page = "# Dependencies\n| `clap`, `rand` | arguments and numbers |\n";
     assert_eq!(
         to_strings(&unexplained(&[("a/Cargo.toml".to_owned(), manifest.to_owned())], page)),
         [
-            "a/Cargo.toml:2: add the reason for `serde` to the table in docs/ARCHITECTURE.md",
-            "docs/ARCHITECTURE.md:2: no package depends on `rand`",
+            "a/Cargo.toml:2: add the reason for `serde` to the table in docs/dependencies.md",
+            "docs/dependencies.md:2: no package depends on `rand`",
         ]
     );
 }
