@@ -1,5 +1,6 @@
 //! Sets `FULL_VERSION`, the text of `--version`: the number of the package, and the commit that it is built from.
-//! Also lists the files of the manual, which the command embeds.
+//! Also lists the files of the manual, which the command embeds, and sets `cfg(simulated_kernel)` on the platform
+//! that has one.
 
 use std::path::Path;
 use std::process::Command;
@@ -11,6 +12,13 @@ const ROOT: &str = "../..";
 #[expect(clippy::disallowed_methods, reason = "cargo passes its settings in variables")]
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
+    println!("cargo::rustc-check-cfg=cfg(simulated_kernel)");
+    if [("OS", "linux"), ("ARCH", "x86_64"), ("ENV", "gnu")]
+        .into_iter()
+        .all(|(key, value)| env::var(format!("CARGO_CFG_TARGET_{key}")).as_deref() == Ok(value))
+    {
+        println!("cargo::rustc-cfg=simulated_kernel");
+    }
     let manual = manual_source().expect("the manual can be read");
     let out = env::var("OUT_DIR").expect("cargo sets it");
     fs::write(Path::new(&out).join("manual.rs"), manual).expect("OUT_DIR can be written");

@@ -5,12 +5,12 @@ use mimalloc::MiMalloc;
 /// The simulator allocates often and frees everything at the end of a run. This allocator saves a
 /// third of the time.
 #[global_allocator]
-#[cfg(not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")))]
+#[cfg(not(simulated_kernel))]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 /// The same on a platform that has the simulated kernel.
 #[global_allocator]
-#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 static ALLOCATOR: schism_linux_trap::ExceptInKernels<MiMalloc> =
     schism_linux_trap::ExceptInKernels(MiMalloc);
 
@@ -22,7 +22,7 @@ fn main() -> std::process::ExitCode {
     if std::env::args_os().nth(1).is_some_and(|word| word == "resilience") {
         return schism_cli::live_commands::register(schism_commands::cli()).main();
     }
-    #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+    #[cfg(simulated_kernel)]
     schism_linux_trap::allow_counter_traps();
     schism_cli::command().manual(MANUAL).main()
 }

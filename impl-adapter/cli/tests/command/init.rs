@@ -379,7 +379,7 @@ fn soak_the_programs_in_python_show_their_planted_bugs() {
 
 #[test]
 #[ignore = "needs real time, PostgreSQL, redis-server, python3 and curl"]
-#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 fn soak_the_shop_loses_an_order_only_without_its_outbox() {
     let folder = Folder::new("init-shop");
     let check = format!("PATH=/usr/bin:$PATH; {} --seed 1", init(&folder, "shop"));
@@ -392,7 +392,7 @@ fn soak_the_shop_loses_an_order_only_without_its_outbox() {
 
 #[test]
 #[ignore = "needs real time, cargo, a registry and many minutes"]
-#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 fn soak_the_packages_pass_their_tests() {
     let folder = Folder::new("init-rust");
     for kind in ["node", "model", "tokio", "openraft"] {

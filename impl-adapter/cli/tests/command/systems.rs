@@ -1,96 +1,96 @@
 //! Tests of systems whose nodes are real processes, as a user runs them.
 
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod actions;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod answers;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod availability;
 mod blame;
 mod both_times;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod campaigns;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod causes;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod checked_checkers;
 mod clients;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod containers;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod costly_runs;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod crashes;
-#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod docker_rules;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod early_reports;
 mod error_exits;
 mod eventual;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod facts;
 mod failure_names;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod groups;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod half_open;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod injection_points;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod inputs;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod lagging_views;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod later_changes;
 mod listeners;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod log_patterns;
 mod lost_work;
 mod machines;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod members;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod mirrors;
 mod monitoring;
 mod namespaces;
 mod operations;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod own_models;
 mod ownership;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod published_bugs;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod races;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod regressions;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod reports;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod restarts;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod secrets;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod set_up;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod simulated_machine;
 mod snapshots;
 mod stalls;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod streams;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod target_files;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod upgrade_jobs;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod versions;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod virtual_time;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod volumes;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod warnings;
 mod watched;
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod whole_systems;
 mod workloads;
 
@@ -332,7 +332,7 @@ fn network_of(process: &Path) -> Option<PathBuf> {
 
 #[test]
 #[ignore = "needs redis-server"]
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 fn the_target_file_of_the_readme_fails_as_shown() {
     let readme = include_str!("../../../../README.md");
     let (_, section) = readme.split_once("```toml\n").expect("it has a target file");

@@ -1,6 +1,6 @@
 //! Faults of machines on a real Redis: power loss, failing disks, wrong clocks and exhausted resources.
 
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 mod disk_rules;
 
 use super::{require_redis, schism, text};

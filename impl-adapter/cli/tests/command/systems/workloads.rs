@@ -131,14 +131,14 @@ fn a_load_sends_the_operations_of_its_workload_to_real_processes() {
 }
 
 #[test]
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 #[ignore = "needs redis-server"]
 fn a_load_sends_the_operations_of_its_workload_in_the_simulator() {
     assert_loads("virtual");
 }
 
 #[test]
-#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(simulated_kernel)]
 #[ignore = "needs redis-server"]
 fn the_redis_client_follows_its_keys_while_their_slot_migrates() {
     const BOTH: &str = "txn append k1 1 append k2 2";
