@@ -54,7 +54,7 @@ pub type PersistentLogChecker = LogChecker<VecLists>;
 /// type of its lists.
 #[derive(Clone, Debug)]
 pub struct LogChecker<K: ListKind> {
-    /// What each node has reported.
+    /// The state that each node has reported.
     pub nodes: K::List<NodeRecord<K>>,
     /// The leader of each term, in the order of the reports.
     leaders: K::List<Leader>,

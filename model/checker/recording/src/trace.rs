@@ -120,7 +120,7 @@ pub struct Remarks {
     pub feedback: SearchRemarks,
 }
 
-/// What the clients of programs record beside the history.
+/// The records of the clients of programs, beside the history.
 #[derive(Clone, Default, Debug)]
 pub struct ClientRemarks {
     /// The errors that clients got, each with the index of its operation in the history.
@@ -137,7 +137,7 @@ pub struct ClientRemarks {
     pub flushes: crate::flushes::FlushLog,
 }
 
-/// What the runner sees of the processes of the nodes.
+/// The runner's observations of the processes of the nodes.
 #[derive(Clone, Default, Debug)]
 pub struct ProcessRemarks {
     /// Each time that a node went down or started again, in order.
@@ -166,7 +166,7 @@ pub struct ProcessRemarks {
     pub traffic: crate::traffic::TrafficRecord,
 }
 
-/// What the quiesce phase and the steps `available` record.
+/// The records of the quiesce phase and of the steps `available`.
 #[derive(Clone, Default, Debug)]
 pub struct EndingRemarks {
     /// When the simulator has ended all faults.
@@ -190,7 +190,7 @@ pub struct EndingRemarks {
     pub availability_notes: Vec<(Moment, String)>,
 }
 
-/// What the detectors of warnings have looked for, and what they cannot decide in one run.
+/// The warnings that the detectors have looked for, and the findings that one run cannot decide.
 #[derive(Clone, Default, Debug)]
 pub struct Symptoms {
     /// The kinds of warnings that the simulator has looked for.
@@ -206,7 +206,7 @@ pub struct Symptoms {
     pub slowed_computation: Option<String>,
 }
 
-/// What the simulator records for the search.
+/// The records that guide the search.
 #[derive(Clone, Default, Debug)]
 pub struct SearchRemarks {
     /// The faults that took effect, if the target has several roles or has actions.

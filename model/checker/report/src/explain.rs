@@ -53,7 +53,7 @@ pub use suggested_command::SuggestedCommand;
 pub use summary::{SPLIT_ADVICE, code_facts, top_notes};
 pub use summary::{expectation_entries, pass_entries, summary_entries};
 pub use summary::{
-    expectations_report, fact_notes, limits_of_run, measurements_report, model_paths_report,
-    pass_report, scenario_measurements_report, summary,
+    fact_notes, limits_of_run, measurements_report, model_paths_report, pass_report,
+    scenario_measurements_report, summary,
 };
 pub use topic::ReportTopic;

@@ -173,7 +173,7 @@ pub struct Tally {
     pub errors: BTreeMap<String, u64>,
     /// The behaviours of the nodes, and which cases were the only ones to show them.
     pub behaviours: BehaviourTally,
-    /// What the cases have exercised.
+    /// The requests, faults and checks that the cases have exercised.
     pub account: Account,
     /// The schedules with the rarest behaviours, the rarest first. Only a hunt with a corpus has them.
     pub unusual_schedules: Vec<String>,

@@ -142,7 +142,7 @@ pub enum RunMode<'a> {
     UpTo(u64),
     /// It ends after some events of its quiesce phase.
     Quiescing(&'a QuiesceSteps),
-    /// See [`execute_sabotaged`].
+    /// The simulator deliberately breaks one of its guarantees to the nodes.
     Sabotaged(Sabotage),
     /// The files that a harness has set up count as synced when the steps begin.
     SyncedSetUp,
@@ -196,16 +196,6 @@ impl<'a, N: Node> Nodes<'a, N> {
             simulator.run(mode)
         })
     }
-}
-
-/// Runs a schedule in a simulator that deliberately breaks one of its guarantees to the nodes.
-pub fn execute_sabotaged<N: Node>(
-    schedule: &Schedule<Op<N>>,
-    boot: Boot<'_, N>,
-    recording: Recording,
-    sabotage: Sabotage,
-) -> Trace<N> {
-    Nodes::of(boot).execute(schedule, recording, RunMode::Sabotaged(sabotage))
 }
 
 /// The state of one run.

@@ -28,7 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What starts the nodes and surrounds them.
+/// The code that starts the nodes and surrounds them.
 pub(crate) struct Environment<'a, N: Node> {
     pub(crate) boot: Boot<'a, N>,
     pub(crate) harness: Option<&'a dyn Harness<N>>,

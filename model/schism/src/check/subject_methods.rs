@@ -50,42 +50,6 @@ impl<N: Node> Subject<N> {
         restore::<N::Spec>().schedule(&generate_schedule(&self.engine(settings), seed))
     }
 
-    /// Runs the hunt. `progress` receives the number of finished cases. `on_failure` receives the
-    /// failing schedule at once, and then each smaller one, so that nothing is lost if the process
-    /// ends.
-    pub fn hunt(
-        &self,
-        settings: &Settings,
-        progress: &mut dyn FnMut(u64),
-        on_failure: &mut dyn FnMut(&Schedule<Op<N>>, &Violation),
-    ) -> Result<HuntResult<Op<N>>, Error> {
-        let result = run_hunt(&self.engine(settings), progress, &mut restoring::<N>(on_failure))?;
-        Ok(result.map_operations(restore::<N::Spec>().op))
-    }
-
-    /// The initial results of a worker.
-    pub fn new_worker_results(&self) -> WorkerResults {
-        new_worker_results(&self.default_engine().subject)
-    }
-
-    /// Creates the result of a hunt from the results of its workers and the case that stopped it,
-    /// if any. `case_schedule` returns the schedule of a case.
-    pub fn hunt_result(
-        &self,
-        settings: &Settings,
-        seed: Seed,
-        (all, first): (WorkerResults, Option<u64>),
-        clock: &Stopwatch,
-        case_schedule: CaseSchedules<'_, Op<N>>,
-        on_failure: &mut dyn FnMut(&Schedule<Op<N>>, &Violation),
-    ) -> Result<HuntResult<Op<N>>, Error> {
-        let case = |number: u64| erase::<N::Spec>().schedule(&case_schedule(number));
-        let on_failure = &mut restoring::<N>(on_failure);
-        let result =
-            hunt_result(&self.engine(settings), seed, (all, first), clock, &case, on_failure)?;
-        Ok(result.map_operations(restore::<N::Spec>().op))
-    }
-
     /// Runs the case with this number. Returns `None` if the hunt goes on, and otherwise whether the
     /// reason to stop is nondeterminism.
     pub fn run_case(
@@ -99,57 +63,15 @@ impl<N: Node> Subject<N> {
         stop.map(|stop| stop == Stop::Nondeterminism)
     }
 
-    /// Like [`Subject::run_case`], and passes the trace to `on_trace`.
-    pub fn run_case_with_trace(
-        &self,
-        schedule: &Schedule<Op<N>>,
-        number: u64,
-        worker: &mut WorkerResults,
-        on_trace: &mut dyn FnMut(&Trace<N>),
-    ) -> Option<bool> {
-        let schedule = erase::<N::Spec>().schedule(schedule);
-        let stop = run_case(&self.default_engine(), &schedule, number, worker, &mut |trace| {
-            // The subject may have been an erased one already.
-            match (trace as &dyn Any).downcast_ref::<Trace<N>>() {
-                Some(trace) => on_trace(trace),
-                None => with_original_trace(trace, on_trace),
-            }
-        });
-        stop.map(|stop| stop == Stop::Nondeterminism)
-    }
-
-    /// Returns how a schedule fails, if it does. If the nodes are nondeterministic, it gets several
-    /// tries.
-    pub fn find_violation(&self, schedule: &Schedule<Op<N>>) -> Option<Violation> {
-        find_violation(&self.default_engine(), &erase::<N::Spec>().schedule(schedule))
-    }
-
     /// Repeats a fully recorded run until two runs differ, and returns the first difference. Log lines
     /// are left out, because libraries print the time of day.
     pub fn first_difference(&self, schedule: &Schedule<Op<N>>) -> String {
         first_difference(&self.default_engine(), &erase::<N::Spec>().schedule(schedule))
     }
 
-    /// Shrinks the first failing case of a hunt and several others, and tests how reliable the
-    /// smallest result is. Returns `None` if no case fails again.
-    pub fn shrink_hunt_failure(
-        &self,
-        settings: &Settings,
-        (base, case_schedule): (Seed, CaseSchedules<'_, Op<N>>),
-        first: u64,
-        cost: &Cost,
-        on_failure: SmallerCallback<'_, Op<N>>,
-    ) -> Option<Counterexample<Op<N>>> {
-        let case = |number: u64| erase::<N::Spec>().schedule(&case_schedule(number));
-        let on_failure = &mut restoring::<N>(on_failure);
-        let found =
-            shrink_hunt_failure(&self.engine(settings), (base, &case), first, cost, on_failure)?;
-        Some(found.with_schedule(restore::<N::Spec>().schedule(&found.schedule)))
-    }
-
     /// Shrinks a failing schedule, and tests how reliable the result is. Returns `None` if it does
     /// not fail.
-    #[expect(clippy::needless_pass_by_value, reason = "the signature is released")]
+    #[expect(clippy::needless_pass_by_value, reason = "the callers are done with the schedule")]
     pub fn counterexample(
         &self,
         schedule: Schedule<Op<N>>,
@@ -167,16 +89,6 @@ impl<N: Node> Subject<N> {
     pub fn replay(&self, saved: &SavedFailure) -> (ReplayResult, Option<ReplayRun<N>>) {
         let (result, run) = judge_saved(&self.default_engine(), saved);
         (result, run.map(|(schedule, digest)| (restore::<N::Spec>().schedule(&schedule), digest)))
-    }
-
-    /// Tests which sabotages are noticed. `cases` is the number of cases that the hunt ran.
-    pub fn test_sabotage(
-        &self,
-        settings: &Settings,
-        seed: Seed,
-        cases: u64,
-    ) -> Vec<SabotageResult> {
-        test_sabotage(&self.engine(settings), seed, cases, &mut Account::default())
     }
 }
 

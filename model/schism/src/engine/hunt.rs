@@ -171,15 +171,6 @@ pub struct WorkerResults {
 }
 
 impl WorkerResults {
-    /// Records that a case stops the hunt, if `stop` is `Some`. The value says whether
-    /// nondeterminism is the reason. Returns whether the hunt stops.
-    pub fn record_stop(&mut self, number: u64, stop: Option<bool>) -> bool {
-        self.record(
-            number,
-            stop.map(|differs| if differs { Stop::Nondeterminism } else { Stop::Failure }),
-        )
-    }
-
     /// Records why a case stops the hunt, and returns whether it does.
     pub(crate) fn record(&mut self, number: u64, stop: Option<Stop>) -> bool {
         if let Some(stop) = stop {

@@ -100,7 +100,7 @@ pub struct Invocation {
     pub has_chosen_cases: bool,
 }
 
-/// Who has chosen the effort and the seed, and which part of the search runs here.
+/// The origin of the effort and of the seed, and the part of the search that runs here.
 #[derive(Clone, Debug)]
 pub(crate) struct Budget {
     /// The part of the search that runs here.

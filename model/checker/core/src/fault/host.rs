@@ -215,7 +215,7 @@ pub struct HostState {
     pub facts: FactSource,
 }
 
-/// What an adapter reports about the current event. The simulator takes it when the event ends.
+/// The report of an adapter about the current event. The simulator takes it when the event ends.
 #[derive(Clone, Default, Debug)]
 pub struct EventReport {
     /// Whether the program has ended in this event, because it got no memory or no descriptor.

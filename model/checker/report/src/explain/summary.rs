@@ -633,16 +633,6 @@ const MARGIN: usize = 14;
 /// Lists each expectation with what was observed. `not_reached` are expectations whose time did
 /// not come, and `ineffective` are steps without effect, each with its reason.
 #[must_use]
-pub fn expectations_report(
-    results: &[ExpectationResult],
-    not_reached: &[String],
-    ineffective: &[String],
-) -> String {
-    expectation_entries(results, not_reached, ineffective).to_string()
-}
-
-/// The entries of [`expectations_report`].
-#[must_use]
 pub fn expectation_entries(
     results: &[ExpectationResult],
     not_reached: &[String],

@@ -91,7 +91,7 @@ pub struct Walk<'a, Op> {
     workload: Workload<Op>,
 }
 
-/// What a walk assumes about the nodes at its current time.
+/// The assumptions of a walk about the nodes at its current time.
 struct NodeGuess {
     /// The nodes that are no members, if all steps have their effects.
     outside: Vec<NodeId>,

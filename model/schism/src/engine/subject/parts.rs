@@ -22,7 +22,7 @@ pub struct Origin {
     pub(crate) spec_name: &'static str,
 }
 
-/// What the system promises, beside its properties and its fault model.
+/// The promises of the system, beside its properties and its fault model.
 #[derive(Clone, Default)]
 pub struct Promises {
     /// Whether one of the properties may be about the answers that clients get.
@@ -65,7 +65,7 @@ pub struct FailureFilter {
     pub(crate) saved_failure: Option<Failure>,
 }
 
-/// What an adapter has set in place of the user.
+/// The values that an adapter has set in place of the user.
 #[derive(Clone)]
 pub struct AdapterDefaults {
     /// The numbers of operations and faults that an adapter has set, as long as the user has chosen no others.
@@ -74,7 +74,7 @@ pub struct AdapterDefaults {
     pub(crate) default_settle: Option<Duration>,
 }
 
-/// What a run without steps has shown.
+/// The results of a run without steps.
 #[derive(Clone, Default)]
 pub struct Baseline {
     /// The time until a new cluster accepts a write, if that is long after the first try.
