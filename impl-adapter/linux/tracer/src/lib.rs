@@ -27,9 +27,6 @@ pub use linux::{TracedFolder, TracedProgram};
 pub use memory_folder::MemoryFolder;
 use schism_files_core::CallError;
 
-/// The end of the description of a lost call that was made before [`TracedFolder::end_set_up`].
-pub const FROM_SET_UP: &str = "; this call was part of the set-up";
-
 /// Selects files by their paths, which are relative to the folder.
 pub type FileFilter = Box<dyn Fn(&Path) -> bool + Send + Sync + UnwindSafe + RefUnwindSafe>;
 

@@ -88,7 +88,7 @@ impl TracedFolder {
         self.lock().record.has_changes()
     }
 
-    /// Lets the description of a lost call end in [`FROM_SET_UP`](crate::FROM_SET_UP) if it was made by now.
+    /// Marks the calls so far as part of the setup; see [`TracedFolder::has_lost_set_up`].
     pub fn end_set_up(&self) {
         self.lock().record.end_set_up();
     }
@@ -144,6 +144,11 @@ impl TracedFolder {
     /// which it is known. A second call returns nothing.
     pub fn take_rules(&self) -> Vec<String> {
         std::mem::take(&mut self.lock().record.rules)
+    }
+
+    /// Whether the last power loss took a call that was made before [`TracedFolder::end_set_up`].
+    pub fn has_lost_set_up(&self) -> bool {
+        self.lock().record.has_lost_set_up
     }
 
     fn lock(&self) -> MutexGuard<'_, Recorder> {

@@ -57,6 +57,9 @@ impl TracedFolder {
     pub fn take_rules(&self) -> Vec<String> {
         match self.0 {}
     }
+    pub fn has_lost_set_up(&self) -> bool {
+        match self.0 {}
+    }
     pub fn take_damages(&self) -> Vec<String> {
         match self.0 {}
     }

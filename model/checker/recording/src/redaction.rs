@@ -75,7 +75,7 @@ fn hide_in_remarks(remarks: &mut Remarks, secrets: &Secrets) {
         },
         processes: ProcessRemarks {
             end_messages, traffic, life_changes: _, exited: _, restarts: _, has_unprinted_defect: _, panic_function: _,
-            output_times: _, system_calls: _, thread_delays: _, split_writes: _, scrapes: _,
+            output_times: _, system_calls: _, thread_delays: _, split_writes: _, scrapes: _, needless_crashes: _,
         },
         ending: EndingRemarks {
             unconverged, check_error, last_activity, waiting_threads, missed_claim, availability_notes,

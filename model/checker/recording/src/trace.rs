@@ -156,6 +156,8 @@ pub struct ProcessRemarks {
     pub output_times: std::collections::BTreeMap<NodeId, super::output_times::OutputTimes>,
     /// The number of system calls of watched programs, their clients and their tests, after the setup.
     pub system_calls: u64,
+    /// The number of steps `crash` that had no effect, because their node had stopped at an error already.
+    pub needless_crashes: usize,
     /// The threads that steps `stall` have delayed, in order.
     pub thread_delays: Vec<schism_core::fault::ThreadDelay>,
     /// Empty unless all events are recorded.
@@ -667,9 +669,6 @@ pub struct StableLeaderInterval {
     /// End of the interval.
     pub until: Time,
 }
-
-/// Ends the note of a crash whose node was quicker.
-pub const HAS_STOPPED_AT_ERROR: &str = "has stopped at an error already";
 
 /// The result of one step of the schedule.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

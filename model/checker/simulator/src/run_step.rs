@@ -13,7 +13,7 @@ use schism_history::id::NodeId;
 use schism_history::seed::Seed;
 use schism_history::spec::Spec;
 use schism_history::time::micros;
-use schism_recording::trace::{EventKind, HAS_STOPPED_AT_ERROR};
+use schism_recording::trace::EventKind;
 use std::time::Duration;
 
 /// When a fault takes effect.
@@ -350,7 +350,8 @@ impl<N: Node> Simulator<'_, N> {
         let id = self.resolve(node)?;
         let process = self.process(id);
         if process.is_down() && process.stopped_at_error && matches!(down, DownCause::Crash) {
-            return Err(format!("{id} {HAS_STOPPED_AT_ERROR}"));
+            self.trace.remarks.processes.needless_crashes += 1;
+            return Err(format!("{id} has stopped at an error already"));
         }
         self.may_go_down(id)?;
         let Some(point) = point else {

@@ -47,6 +47,8 @@ pub(super) struct Record {
     name_calls: BTreeMap<PathBuf, LastCall>,
     /// The rules that the last power loss needed.
     pub rules: Vec<String>,
+    /// Whether the last power loss took a call of the setup.
+    pub has_lost_set_up: bool,
 }
 
 /// A call that a report can name.
@@ -85,6 +87,7 @@ impl Record {
             data_calls: BTreeMap::new(),
             name_calls: BTreeMap::new(),
             rules: Vec::new(),
+            has_lost_set_up: false,
         }
     }
 
@@ -460,12 +463,14 @@ impl Record {
         }
         let Loss { image, rules, .. } = self.disk.lose_power(keeping);
         let lost = self.lost_calls(&image);
+        let is_of_set_up = |call: &LastCall| call.order <= self.set_up_changes;
         // A call that needs the sync of a directory has no kept bytes.
         let describe = |(path, call): &(PathBuf, &LastCall)| {
-            let origin = if call.order <= self.set_up_changes { crate::FROM_SET_UP } else { "" };
+            let origin = if is_of_set_up(call) { "; this call was part of the set-up" } else { "" };
             call.describe(path) + &self.disk.describe_kept(call.needs_sync_of, &image) + origin
         };
         let descriptions = lost.iter().map(describe).collect();
+        let has_lost_set_up = lost.iter().any(|(_, call)| is_of_set_up(call));
         if image == self.disk.after_crash() {
             // Nothing is lost, so an unseen sync makes no difference.
             self.disk = Disk::from_image(&image, Guarantees::Usual).with_unordered_syncs();
@@ -475,7 +480,7 @@ impl Record {
         } else {
             self.restore(&image)?;
         }
-        self.rules = rules.describe();
+        (self.rules, self.has_lost_set_up) = (rules.describe(), has_lost_set_up);
         Ok(PowerLoss::Lost(descriptions))
     }
 

@@ -3,7 +3,7 @@
 
 use schism::NodeId;
 use schism_core::fault::{DiskCall, DiskFault, FaultKind, FilePattern, KeptData};
-use schism_files_tracer::{CallFault, Damage, FROM_SET_UP, PowerLoss, TracedFolder};
+use schism_files_tracer::{CallFault, Damage, PowerLoss, TracedFolder};
 use schism_recording::trace::{Remarks, UNSYNCED_LABEL};
 use schism_target_file::disturbances::call_error;
 use std::io::{Error, Result};
@@ -127,7 +127,7 @@ impl NodeDisk {
         };
         match loss? {
             PowerLoss::Lost(mut calls) => {
-                let is_of_set_up = calls.iter().any(|call| call.ends_with(FROM_SET_UP));
+                let is_of_set_up = self.folder.has_lost_set_up();
                 if calls.len() > NAMED_FILES_MAX + 1 {
                     let others = calls.split_off(NAMED_FILES_MAX).len();
                     calls.push(format!("lost earlier changes of {others} more files"));

@@ -25,7 +25,7 @@ use schism_core::schedule::Schedule;
 use schism_history::error::Error;
 use schism_history::verdict::{Failure, Violation};
 use schism_recording::behaviour::{Scope, Topic};
-use schism_recording::trace::{Digest, HAS_STOPPED_AT_ERROR, Trace};
+use schism_recording::trace::{Digest, Trace};
 use schism_report::explain::{self, ReportTopic};
 use schism_report::html_report::chart_article;
 use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
@@ -40,12 +40,6 @@ const NONDETERMINISTIC_RUNS: u32 = 5;
 
 /// A schedule that could be parsed, and the digest of its run.
 type ReplayRun = (Schedule<AnyOp>, Digest);
-
-/// Number of crashes whose node had stopped at an error. A repair often lets it do that, and the run is no less of a test.
-fn count_needless_crashes(trace: &Trace<AnyNode>) -> usize {
-    let notes = trace.steps.iter().filter_map(|step| step.note.as_deref());
-    notes.filter(|note| note.ends_with(HAS_STOPPED_AT_ERROR)).count()
-}
 
 /// Runs and judges a schedule. If the nodes are nondeterministic, it passes only if several runs
 /// do, unless `once` is set. The settings can name another number.
@@ -159,7 +153,7 @@ pub(crate) fn judge_parsed(
             effective_steps: count_effective_steps(&trace),
             saved_effective_steps: saved
                 .effective_steps
-                .map(|it| it.saturating_sub(count_needless_crashes(&trace))),
+                .map(|it| it.saturating_sub(trace.remarks.processes.needless_crashes)),
         },
         RunVerdict::Unknown(reason) => ReplayResult::Unknown(reason),
     };
