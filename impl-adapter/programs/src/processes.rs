@@ -14,6 +14,7 @@ mod command_result;
 mod diagnosis;
 mod exit;
 mod judge;
+mod judge_files;
 pub(crate) mod links;
 mod machine;
 mod operator_protocol;

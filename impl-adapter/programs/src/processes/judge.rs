@@ -3,8 +3,8 @@
 mod corrupt;
 mod events;
 mod process;
-pub(super) mod used_files;
 
+use super::judge_files::Invocation;
 use super::system::{JudgeCommand, Topology};
 use super::workload::Workload;
 use crate::{lock, printable};
@@ -25,7 +25,6 @@ use schism_target_file::template::Values;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
-use used_files::Invocation;
 
 /// The message with which a judge passes a run that has nothing for its model.
 const NOTHING_TO_JUDGE: &str = "nothing to judge";

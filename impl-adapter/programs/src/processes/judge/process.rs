@@ -1,7 +1,7 @@
 //! Runs a judge, and tells its verdict from its own failure. Most interpreters exit with 1 after an error in
 //! a script, which is also the code for a run that fails.
 
-use super::used_files::Invocation;
+use crate::processes::judge_files::Invocation;
 use crate::processes::process_tree::ProcessTree;
 use schism::internal::Stopwatch;
 use schism_base::text::without_mark;

@@ -2,7 +2,7 @@
 
 use super::tools::{inputs_of, programs_for};
 use super::{Base, Topology};
-use crate::processes::judge::used_files::record_files;
+use crate::processes::judge_files::record_files;
 use schism::internal::{SourceFiles, Sources, env_var};
 use schism_search::saved_failure::conditions::SystemDigests;
 use schism_target_file::images::Store;

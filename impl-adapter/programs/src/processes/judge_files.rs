@@ -26,7 +26,7 @@ static INVOCATIONS: Mutex<BTreeMap<(Vec<String>, bool), Invocation>> = Mutex::ne
 
 /// Adds the files that the judges have read to [`schism_linux_kernel::used_files`]. Those that they reach from the
 /// current directory or from one of these `directories` count as the user's.
-pub(in crate::processes) fn record_files(directories: &[&Path]) {
+pub(super) fn record_files(directories: &[&Path]) {
     let invocations = std::mem::take(&mut *lock(&INVOCATIONS));
     for invocation in invocations.into_values() {
         // If a judge cannot be simulated, the trial replay of the hand-over reports whether files are missing.
