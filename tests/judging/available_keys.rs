@@ -95,11 +95,11 @@ fn a_key_whose_data_is_lost_is_left_to_the_final_reads() {
 }
 
 #[test]
-fn a_failure_of_an_earlier_release_keeps_its_probes() {
+fn a_failure_of_an_earlier_release_still_fails_with_todays_probes() {
     let saved = "# fails  available: the healthy nodes stop taking writes";
     let result = replay(|it| it.key == 0 && it.ms < 500, &format!("{saved}\n{LEADER_AWAY}"));
-    assert!(result.report.contains("stop taking writes"), "{}", result.report);
-    assert!(!result.report.contains("failed differently"), "{}", result.report);
+    assert_eq!(result.verdict, CheckVerdict::Fail, "{}", result.report);
+    assert!(result.report.contains("take no writes to a key"), "{}", result.report);
 }
 
 #[test]

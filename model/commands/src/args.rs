@@ -336,7 +336,7 @@ pub(crate) struct CaseShape {
     pub nemesis: Option<Nemesis>,
 }
 
-// What a search checks or reports besides the properties of its target.
+// The checks and reports of a search, besides the properties of its target.
 #[derive(clap::Args, Debug)]
 pub(crate) struct FurtherChecks {
     /// Require writes to succeed while nodes are down,

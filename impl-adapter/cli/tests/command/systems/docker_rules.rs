@@ -225,7 +225,7 @@ fn a_user_needs_permission_to_change_a_volume() {
     let target = with_image("extends = 'compose.json'\nsettle = '5s'", &[], preparation);
     let volumes = ["open", "closed", "missing"]
         .map(|name| json!({ "type": "volume", "source": name, "target": format!("/{name}") }));
-    for (user, version, expected) in [("app", 5, "+----"), ("root", 5, "++++"), ("app", 4, "++++")]
+    for (user, version, expected) in [("app", 5, "+----"), ("root", 5, "++++"), ("app", 4, "+----")]
     {
         let api = checked(shell(script, json!({ "user": user, "volumes": volumes })));
         let steps = format!("nodes 1 quiet version {version}");

@@ -33,9 +33,6 @@ fn the_final_reads_go_on_until_the_judge_accepts_them() {
         );
         let target = Target::new(keys, &[("client", &client), ("judge", judge)]);
         replay(&target, "nodes 1 quiet settle 15s; @0ms c0 -> n1 add", code, expected);
-        if code == 0 {
-            replay(&target, "nodes 1 quiet version 6; @0ms c0 -> n1 add", 1, "the view is stale");
-        }
     }
 }
 
@@ -46,9 +43,6 @@ fn a_final_test_gets_a_pause_if_it_needs_one() {
         let scripts = [("tests/serial_driver_a", WRITE), ("tests/finally_a", &check)];
         let target = Target::new(IDLE_NODE, &scripts);
         replay(&target, "nodes 1 quiet settle 15s; @0ms run serial_driver_a", code, expected);
-        if code == 0 {
-            replay(&target, "nodes 1 quiet version 6; @0ms run serial_driver_a", 1, "is stale");
-        }
     }
 }
 

@@ -43,12 +43,12 @@ fn an_activated_venv_does_not_change_the_trace() {
 }
 
 #[test]
-fn a_failure_of_the_second_kernel_keeps_its_order_of_folders() {
+fn the_key_path_comes_first_on_every_version() {
     let scripts = [("basename", "echo mine"), ("tests/finally_a", "[ $(basename x) = x ]")];
     let target = idle(&format!("{IDLE_NODE}\npath = '{{here}}'"), &scripts);
     target.expect(REPLAY, 1, "finally_a failed");
     target.write("steps", "# time virtual\n# format 5\nnodes 1 quiet");
-    target.expect(REPLAY, 0, "passed");
+    target.expect(REPLAY, 1, "finally_a failed");
 }
 
 #[test]

@@ -64,11 +64,25 @@ fn a_corrected_defect_of_an_earlier_version_fails_no_schedule() {
     ] {
         let target =
             Target::new(keys, &[("tests/parallel_driver_a", test), ("tests/finally_a", "")]);
-        for (word, code, text) in
-            [(format!("version {version}"), 1, "FAILED"), (String::new(), 0, "passed")]
-        {
+        for word in [format!("version {version}"), String::new()] {
             target.write("steps", &format!("nodes 1 quiet {word} survives crashes; {steps}"));
-            target.expect("replay steps --target my.toml", code, text);
+            target.expect("replay steps --target my.toml", 0, "passed");
         }
+    }
+}
+
+#[test]
+fn an_old_failure_that_vanishes_with_the_same_programs_is_inconclusive() {
+    let test = "test -n \"$ANTITHESIS_STOP_FAULTS\"";
+    let target = Target::new(IDLE_NODE, &[("tests/finally_a", test)]);
+    let changed = "# runs   0123456789abcdef server\n";
+    for (comments, code, text) in [
+        ("# format 6\n".to_owned(), 3, "the simulated kernel has been corrected since"),
+        (format!("# format 6\n{changed}"), 0, "passed"),
+        ("# format 11\n".to_owned(), 0, "passed"),
+    ] {
+        let failure = "# target my.toml\n# fails  tests: finally_a fails\n# time   virtual";
+        target.write("steps", &format!("{failure}\n{comments}nodes 1 quiet"));
+        target.expect("replay steps --target my.toml --no-neighbours", code, text);
     }
 }

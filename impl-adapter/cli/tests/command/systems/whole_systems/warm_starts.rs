@@ -106,7 +106,7 @@ fn a_seed_gives_the_same_numbers_in_a_first_start_and_in_a_copy() {
 }
 
 #[test]
-fn equal_steps_share_random_numbers_only_on_earlier_versions() {
+fn equal_steps_draw_different_random_numbers_on_every_version() {
     let script = "for child in 1 2; do
         echo $(od -An -N8 -tx8 /dev/urandom) $(cat /proc/sys/kernel/random/uuid); done";
     let target = Target::new(IDLE_NODE, &[("tests/parallel_driver_a", script)]);
@@ -119,7 +119,7 @@ fn equal_steps_share_random_numbers_only_on_earlier_versions() {
         (numbers.len(), uuids.len())
     };
     assert_eq!(distinct(""), (6, 6));
-    assert_eq!(distinct("version 3").0, 2);
+    assert_eq!(distinct("version 3"), (6, 6));
 }
 
 #[test]
