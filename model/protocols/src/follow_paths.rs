@@ -36,7 +36,7 @@ use schism_simulator::{Op, PausedRun, PendingMessage, Recording};
 /// `bounds`.
 ///
 /// The real nodes follow each path as far as they can, and each run is also compared with the
-/// model; see [`Tally::paths`](crate::counterexample::Tally::paths). The nodes must report each
+/// model; see [`Tally::paths`](schism_search::counterexample::Tally::paths). The nodes must report each
 /// message that they send and handle.
 pub fn follow_paths<N: Node>(mut check: Check<N>, bounds: Bounds) -> Check<N> {
     check = check.nodes(u32::from(bounds.nodes));

@@ -10,7 +10,7 @@
 //! three replicas lose power may lose a write.
 //!
 //! Replicas report facts in each step, and the same
-//! [`FastLogChecker`](crate::reference::FastLogChecker) that checks real nodes checks these. An
+//! [`FastLogChecker`](schism_reference::FastLogChecker) that checks real nodes checks these. An
 //! epoch counts as a term, and the high watermark as the commit index.
 
 use stateright::{Model, Path, Property};

@@ -12,9 +12,9 @@
 //! cross it, and a stopped node is one that restarts after the messages to it were lost.
 //!
 //! Nodes report the same facts in each step as an implementation would, and the same
-//! [`FastLogChecker`](crate::reference::FastLogChecker) that checks real nodes checks these. For
+//! [`FastLogChecker`](schism_reference::FastLogChecker) that checks real nodes checks these. For
 //! this, a state also contains what was reported before
-//! ([`CheckerState`](crate::reference::CheckerState)).
+//! ([`CheckerState`](schism_reference::CheckerState)).
 
 use stateright::{Model, Path, Property};
 

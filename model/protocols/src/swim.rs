@@ -11,7 +11,7 @@
 //! suspect was not cleared by it. This assumes that the timeout is longer than a round trip, and
 //! that the answer is not lost for ever.
 //!
-//! The three safety properties are clauses of [`Group`](schism::reference::membership::Group),
+//! The three safety properties are clauses of [`Group`](schism_reference::membership::Group),
 //! which checks what real members report. Here they are checked on the model's states.
 
 use std::fmt;

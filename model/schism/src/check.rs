@@ -96,7 +96,7 @@ pub fn check<N: Node>(boot: impl Fn(&mut Io<N>) -> N + Send + Sync + 'static) ->
     Check { subject, settings: Settings::from_environment() }
 }
 
-/// Creates a check of a system outside of the simulator. `N` is usually [`External`].
+/// Creates a check of a system outside of the simulator.
 pub fn check_on<N: Node>(runner: impl Runner<N> + 'static) -> Check<N> {
     let capabilities = runner.capabilities();
     let mut subject = Subject::new(OperationSet::of::<N::Spec>(), Arc::new(runner));

@@ -94,7 +94,7 @@ pub struct Boot {
     pub seed: u64,
     /// Its names and addresses.
     pub network: BootNetwork,
-    /// Replaces [`START_DATE`](crate::START_DATE).
+    /// Replaces [`START_DATE`](schism_linux_types::START_DATE).
     pub date: Option<u64>,
     /// The library that Antithesis's SDKs load. With it, programs can make [`Output::Reported`].
     #[serde(with = "serde_bytes")]
@@ -160,7 +160,7 @@ pub struct Command {
 /// The number that the test gives a [`Job`].
 pub type JobId = u32;
 
-/// A program that starts in [`FOLDER`](crate::FOLDER) or in a container, with all processes that come from it. Its end
+/// A program that starts in [`FOLDER`](schism_linux_types::FOLDER) or in a container, with all processes that come from it. Its end
 /// is not that of the machine.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Job {

@@ -12,7 +12,7 @@ pub struct VolumeChange {
     pub(crate) node: u8,
     /// The wall clock of that machine.
     pub(crate) time: Nanoseconds,
-    /// [`Mount::shared_as`](crate::Mount::shared_as), followed by the path within the mount.
+    /// [`Mount::shared_as`](schism_linux_types::Mount::shared_as), followed by the path within the mount.
     pub(crate) path: Vec<u8>,
     pub(crate) edit: Edit,
 }
@@ -71,7 +71,7 @@ impl VolumeChange {
         VolumeChange { node, time: 0, path: Vec::new(), edit: Edit::EndLife }
     }
 
-    /// Whether it affects a mount with this [`shared_as`](crate::Mount::shared_as).
+    /// Whether it affects a mount with this [`shared_as`](schism_linux_types::Mount::shared_as).
     #[must_use]
     pub fn affects(&self, source: &str) -> bool {
         let is_inside =

@@ -31,7 +31,9 @@ pub(crate) use aliases::main_fault_name;
 pub use file_point::{FileCall, FilePoint};
 pub use file_point::{FileOperation, without_numbers};
 pub use hazard::{Hazard, OperatorStep};
-pub use host::{HostFault, HostState, MemoryLimit, Seen, SupervisedExit};
+pub use host::{
+    EventReport, FactSource, HostFault, HostState, MemoryLimit, Seen, SupervisedExit, WakeUp,
+};
 pub use interception::SplitWrite;
 pub use interception::{Caller, Interception, ReplyKind, ReplyLoss, Segment};
 pub use manual_step::{Endpoint, ManualStep};

@@ -1,7 +1,7 @@
 //! Hides passwords and tokens in the text that comes from programs.
 //!
 //! All secrets are looked for in the original text, so that one mask cannot disable another. A text that is only
-//! printed gets `***`. A text that is compared gets [masks with digests](schism_history::masks).
+//! printed gets `***`. A text that is compared gets [masks with digests](schism_history::internal::masks).
 
 mod forms;
 #[cfg(test)]

@@ -61,8 +61,8 @@ pub trait Property<N: Node>: Send + Sync {
         false
     }
 
-    /// Whether [`Observation::facts`] must have all facts, also the [details](schism_core::fact::Fact::is_detail)
-    /// such as [`Fact::Custom`](schism_core::fact::Fact::Custom). Runs are faster without them.
+    /// Whether [`Observation::facts`] must have all facts, also the [details](schism_reference::fact::Fact::is_detail)
+    /// such as [`Fact::Custom`](schism_reference::fact::Fact::Custom). Runs are faster without them.
     fn needs_detailed_facts(&self) -> bool {
         true
     }

@@ -176,7 +176,7 @@ impl FactReader {
         }
     }
 
-    /// Notes that a node starts. See [`HostState::has_logged_facts`](schism_core::fault::HostState::has_logged_facts).
+    /// Notes that a node starts. See [`FactSource::has_logged_facts`](schism_core::fault::FactSource::has_logged_facts).
     pub fn begin_life(&mut self, id: NodeId, incarnation: u32, has_logged_facts: bool) {
         let node = &mut self.nodes[id.index()];
         node.incarnation = incarnation;

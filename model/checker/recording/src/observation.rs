@@ -71,7 +71,7 @@ impl<'a, N: Node> Observation<'a, N> {
         self.fault_timeline
     }
 
-    /// The facts, including the [details](schism_core::fact::Fact::is_detail), such as each message that a node
+    /// The facts, including the [details](schism_reference::fact::Fact::is_detail), such as each message that a node
     /// sent or handled.
     pub fn detailed_facts(&self) -> &'a [FactRecord] {
         self.request(self.recorded.detailed_facts, |missing| missing.detailed_facts = true);

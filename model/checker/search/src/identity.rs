@@ -56,7 +56,7 @@ fn unless_untargeted(hits: impl Iterator<Item = FaultHit>) -> BTreeSet<FaultHit>
     if hits.iter().all(|hit| hit.targets.is_empty()) { BTreeSet::new() } else { hits }
 }
 
-/// The value of [`Remarks::fault_hits`](schism_recording::trace::Remarks::fault_hits) for a run of a schedule.
+/// The value of [`SearchRemarks::fault_hits`](schism_recording::trace::SearchRemarks::fault_hits) for a run of a schedule.
 pub fn fault_hits<Op>(schedule: &Schedule<Op>, records: &[StepRecord]) -> BTreeSet<FaultHit> {
     let effective = schedule.steps.iter().zip(records).filter(|(_, record)| record.took_effect);
     unless_untargeted(effective.filter_map(|(step, record)| match &step.action {

@@ -71,7 +71,7 @@ pub struct Rules {
     pub settle: Duration,
     /// How long replicas are watched after the settle time, to tell slow ones from stuck ones.
     pub overtime: Duration,
-    /// See [`Schedule::idle`](schism_core::schedule::Schedule::idle).
+    /// See [`Schedule::idle`](schism_core::schedule::Header::idle).
     pub idle: Duration,
     /// How requests are timed.
     pub pace: Pace,

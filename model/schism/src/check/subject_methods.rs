@@ -3,30 +3,18 @@
 
 use super::{ReplayResult, Settings, Subject};
 use crate::engine::execute::Engine;
-use crate::engine::execute::repeats::find_violation;
-use crate::engine::hunt::sabotage::test_sabotage;
-use crate::engine::hunt::{
-    Stop, WorkerResults, first_difference, hunt_result, new_worker_results, run_case, run_hunt,
-};
+use crate::engine::hunt::{Stop, WorkerResults, first_difference, run_case};
 use crate::engine::saved::replay::judge_saved;
-use crate::engine::shrink::{shrink_failure, shrink_hunt_failure};
+use crate::engine::shrink::shrink_failure;
 use crate::engine::trials::cases::generate_schedule;
-use crate::internal::{HuntResult, Stopwatch};
 use schism_core::node::{Node, Op};
-use schism_core::sabotage::SabotageResult;
 use schism_core::schedule::Schedule;
-use schism_history::error::Error;
 use schism_history::seed::Seed;
 use schism_history::verdict::Violation;
-use schism_recording::behaviour::Account;
-use schism_recording::trace::{Digest, Trace};
-use schism_search::any_node::{AnyOp, erase, restore, with_original_trace};
+use schism_recording::trace::Digest;
+use schism_search::any_node::{AnyOp, erase, restore};
 use schism_search::counterexample::{Cost, Counterexample};
 use schism_search::saved_failure::SavedFailure;
-use std::any::Any;
-
-/// Returns the schedule of the case with this number.
-type CaseSchedules<'a, O> = &'a dyn Fn(u64) -> Schedule<O>;
 
 /// Receives the failing schedule, and then each smaller one.
 type SmallerCallback<'a, Op> = &'a mut dyn FnMut(&Schedule<Op>, &Violation);

@@ -384,6 +384,11 @@ impl Engine {
         self.kept_runs().failing_otherwise.contains(&digest_of(schedule, failure))
     }
 
+    /// Whether a user of the command line would wait long for a full shrinking.
+    pub(crate) fn shrinks_quickly(&self) -> bool {
+        self.settings.invocation.command.is_some() && self.policy().has_costly_programs
+    }
+
     /// A copy that replays the steps of a file alone.
     pub(crate) fn without_neighbours(&self) -> Engine {
         let mut engine = self.clone();

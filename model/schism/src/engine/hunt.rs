@@ -171,14 +171,6 @@ pub struct WorkerResults {
 }
 
 impl WorkerResults {
-    /// Records why a case stops the hunt, and returns whether it does.
-    pub(crate) fn record(&mut self, number: u64, stop: Option<Stop>) -> bool {
-        if let Some(stop) = stop {
-            self.first_stop.get_or_insert((number, stop));
-        }
-        stop.is_some()
-    }
-
     /// Adds the results of another worker, and keeps the lowest case that stopped the hunt.
     pub fn add(&mut self, other: &WorkerResults) {
         self.tally.add(&other.tally);
@@ -186,19 +178,6 @@ impl WorkerResults {
         self.failure_times.extend(&other.failure_times);
         self.first_stop = [self.first_stop, other.first_stop].into_iter().flatten().min();
     }
-}
-
-/// Runs the hunt. `progress` receives the number of finished cases. `on_failure` receives the
-/// failing schedule at once, and then each smaller one, so that nothing is lost if the process
-/// ends.
-pub(crate) fn run_hunt(
-    engine: &Engine,
-    progress: &mut dyn FnMut(u64),
-    on_failure: OnFailure<'_>,
-) -> Result<HuntResult<AnyOp>, Error> {
-    let mut engine = engine.clone();
-    engine.subject.options.shares_events = true;
-    continue_hunt(&engine, &mut begin_hunt(&engine, Vec::new())?, progress, on_failure)
 }
 
 /// Makes the trials. The failures in `earlier` are only counted.
@@ -324,12 +303,9 @@ pub(crate) fn continue_hunt(
         return Ok(HuntResult { seed: search.seed, tally, finding: Finding::Nothing });
     };
     let mut unmarked = engine.clone();
-    unmarked
-        .subject
-        .failures
-        .known_failures
-        .retain(|known| namesakes.iter().all(|it| it.failure != *known));
-    unmarked.subject.failures.other_bugs.clone_from(&namesakes);
+    let filter = &mut unmarked.subject.failures;
+    filter.known_failures.retain(|known| namesakes.iter().all(|it| it.failure != *known));
+    filter.other_bugs.clone_from(&namesakes);
     let shorter = (stop == Stop::Failure)
         .then(|| shorter_case(&unmarked, search, position, &schedule, on_failure));
     let (slot, schedule) = shorter.flatten().unwrap_or((slot, schedule));
@@ -545,29 +521,6 @@ fn run_until_failure_or_end(
 pub(crate) fn new_worker_results(subject: &Subject<AnyNode>) -> WorkerResults {
     let reached = subject.reaches.iter().map(|reach| (reach.name.clone(), 0)).collect();
     WorkerResults { tally: Tally { reached, ..Tally::default() }, ..WorkerResults::default() }
-}
-
-/// Creates the result of a hunt from the results of its workers and the case that stopped it,
-/// if any. `case_schedule` returns the schedule of a case.
-pub(crate) fn hunt_result(
-    engine: &Engine,
-    seed: Seed,
-    (all, first): (WorkerResults, Option<u64>),
-    clock: &Stopwatch,
-    case_schedule: CaseSchedules<'_>,
-    on_failure: OnFailure<'_>,
-) -> Result<HuntResult<AnyOp>, Error> {
-    let WorkerResults { mut tally, first_stop, .. } = all;
-    tally.elapsed = engine.settings.invocation.time_spent + clock.elapsed();
-    tally.stopped = engine.settings.stop.is_requested();
-    let Some(number) = first else {
-        return Ok(HuntResult { seed, tally, finding: Finding::Nothing });
-    };
-    tally.cases =
-        engine.settings.budget.shard.position_of(engine.settings.effort.limit(), number) + 1;
-    let stop =
-        first_stop.filter(|(first, _)| *first == number).map_or(Stop::Failure, |(_, stop)| stop);
-    conclude(engine, seed, tally, (Some(number), stop), case_schedule, on_failure)
 }
 
 /// Shrinks the failure of the case with this number, or of a trial, unless its run does not repeat.

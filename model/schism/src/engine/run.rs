@@ -86,8 +86,7 @@ pub(crate) fn try_run(
         return replay_text(&engine, &SavedFailure::parse(text), None, "SCHISM_REPLAY");
     }
     validate_shard(&engine.subject, &engine.settings)?;
-    engine.is_quick =
-        engine.settings.invocation.command.is_some() && engine.policy().has_costly_programs;
+    engine.is_quick = engine.shrinks_quickly();
     let saved_results = replay_saved(&engine);
     engine
         .subject

@@ -567,10 +567,8 @@ impl SystemHarness {
             Notice::Completed { operation, node, outcome, error, exchanges } => {
                 self.state.borrow_mut().orders.open_requests -= 1;
                 let remarks = &mut run.extend_trace().0.remarks;
-                remarks
-                    .clients
-                    .errors
-                    .extend(error.map(|error| (operation, self.with_real_paths(error))));
+                let error = error.map(|error| (operation, self.with_real_paths(error)));
+                remarks.clients.errors.extend(error);
                 if self.options.is_shown {
                     add_exchanges(remarks, operation, exchanges);
                 }

@@ -471,7 +471,7 @@ impl Program<Server> for Jobs {
                 io.host.event.stall_events.push(StallEvent::Began(stalled));
             }
             Output::Resumed(overtakers) => {
-                io.host.event.stall_events.push(StallEvent::Ended(overtakers))
+                io.host.event.stall_events.push(StallEvent::Ended(overtakers));
             }
             Output::Shared(used) => {
                 let is_own = self.container.as_ref() == Some(&used.container);

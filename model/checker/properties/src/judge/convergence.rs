@@ -29,9 +29,7 @@ impl<N: Node> Property<N> for Converges {
 
     #[deny(clippy::wildcard_enum_match_arm)]
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
-        if let Some(missed) =
-            observation.remarks.and_then(|remarks| remarks.ending.missed_claim.as_ref())
-        {
+        if let Some(missed) = observation.remarks.and_then(|it| it.ending.missed_claim.as_ref()) {
             return Verdict::Fail(super::missed_claim::violation(missed, observation));
         }
         if let Some(violation) = different_data(observation.data_digests, observation.ended.time) {

@@ -101,7 +101,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// The values of a [`Fact::Custom`](schism_core::fact::Fact::Custom).
+    /// The values of a [`Fact::Custom`](schism_reference::fact::Fact::Custom).
     pub(super) fn first_numbers(self) -> [u64; 3] {
         let mut numbers = self.0.iter().filter_map(|(_, value)| match value {
             Field::Text(text) => parse_number(text),

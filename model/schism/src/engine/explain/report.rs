@@ -127,8 +127,7 @@ impl CheckReport {
         }
     }
 
-    /// The result for a page. It has a diagram or a chart only if
-    /// [`Settings::page`](crate::check::Settings::page) is set.
+    /// The result for a page. It has a diagram or a chart only if a command has asked for a page.
     #[must_use]
     pub fn article(&self) -> Article {
         let verdict = self.verdict.past_word();

@@ -161,7 +161,7 @@ impl Search {
             let budget = guide.as_ref().filter(|_| self.has_default_budget && scheduler.is_ready());
             let budget = budget.and_then(|guide| guide.default_cases(&self.engine));
             budget.iter().for_each(|cases| {
-                self.engine.settings.invocation.planned_cases.store(*cases, Relaxed)
+                self.engine.settings.invocation.planned_cases.store(*cases, Relaxed);
             });
             let stops =
                 failing.into_iter().chain(nondeterminism.as_ref().map(|it| it.0)).chain(budget);
@@ -434,7 +434,7 @@ fn adopt_schedule(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::hunt::run_hunt;
+    use crate::engine::hunt::{begin_hunt, continue_hunt};
     use crate::internal::Finding;
     use crate::{Nemesis, check};
     use schism_core::node::{Event, Io, Node, Role};
@@ -486,7 +486,9 @@ mod tests {
             let (progress, on_failure) = (&mut |_| {}, &mut |_: &_, _: &_| {});
             let mut engine = engine(seed);
             engine.settings.corpus = uses_corpus.then(|| folder.clone());
-            run_hunt(&engine, progress, on_failure).expect("it ends").finding != Finding::Nothing
+            let mut hunt = begin_hunt(&engine, Vec::new()).expect("its trials pass");
+            let result = continue_hunt(&engine, &mut hunt, progress, on_failure);
+            result.expect("it ends").finding != Finding::Nothing
         };
         // Each run with the folder tries about six times as many cases as one without it.
         let found = (1..=20).find(|seed| hunt(*seed, true));

@@ -194,8 +194,7 @@ pub(crate) fn confirm(
         (entries.failure, confirmed.report) = (replay.entries(), replay.report);
     } else if let Some((from, number, origin)) = failing {
         engine.subject.options.shares_events = true;
-        engine.is_quick =
-            engine.settings.invocation.command.is_some() && engine.policy().has_costly_programs;
+        engine.is_quick = engine.shrinks_quickly();
         engine.subject.print_phase(&engine.settings, "similar", "some fail; shrinking the first");
         let shrunk = shrink_neighbour(&engine, from, number, &origin)?;
         (entries.failure, confirmed.report) = (shrunk.entries(), shrunk.report);

@@ -16,7 +16,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum FileUse {
     Lookup(#[serde(with = "serde_bytes")] Vec<u8>),
-    /// The program has reached it through an [`Alias`](crate::Alias).
+    /// The program has reached it through an [`Alias`](schism_linux_types::Alias).
     AliasLookup(#[serde(with = "serde_bytes")] Vec<u8>),
     Listing(#[serde(with = "serde_bytes")] Vec<u8>),
 }
@@ -73,7 +73,7 @@ pub(crate) fn add_uses(uses: Vec<FileUse>, is_of_setup: bool) {
     }
 }
 
-/// The real paths that machines have looked up so far, each with whether an [`Alias`](crate::Alias) led there.
+/// The real paths that machines have looked up so far, each with whether an [`Alias`](schism_linux_types::Alias) led there.
 #[must_use]
 pub fn used_files() -> Vec<(PathBuf, bool)> {
     let describe = |file: &FileUse| match file {

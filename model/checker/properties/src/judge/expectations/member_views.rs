@@ -1,5 +1,5 @@
 //! Follows which members each node sees. A [`ClusterView`](schism_core::expectation::ClusterView) has room for 64, so the views of a
-//! larger cluster come from its [facts](schism_core::fact::MemberFact). So do those of nodes that report no such view.
+//! larger cluster come from its [facts](schism_reference::fact::MemberFact). So do those of nodes that report no such view.
 
 use schism_core::node::Node;
 use schism_history::id::NodeId;
