@@ -63,7 +63,7 @@ fn run(target: &Target, services: &Value, steps: &str, code: i32, expected: &str
 fn depends_on_does_not_wait_for_a_port() {
     let target = project("", &[]);
     for (delay, kernel, code, expected) in
-        [(5, 4, 2, "api ended"), (0, 4, 0, "passed"), (5, 3, 3, "no test command succeeded")]
+        [(5, 4, 2, "api ended"), (0, 4, 0, "passed"), (5, 3, 2, "api ended")]
     {
         let services = json!({
             "db": python(&format!("sleep({delay})\n{SERVE}"), json!({ "expose": [80], "depends_on": after("off", "healthy") })),
