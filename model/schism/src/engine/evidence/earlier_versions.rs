@@ -3,7 +3,8 @@
 
 use crate::engine::subject::{RunVerdict, Subject};
 use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
-use schism_core::schedule::Schedule;
+use schism_core::fault::Fault;
+use schism_core::schedule::{Action, Schedule};
 use schism_core::warning::WarningKind;
 use schism_recording::trace::Trace;
 use schism_search::any_node::{AnyNode, AnyOp};
@@ -38,7 +39,12 @@ pub(crate) fn doubt_version(
     let may_differ = |version: &KernelVersion| {
         depends_on_version(subject) || (has_awaited_followers && *version == without_wait)
     };
+    // The first versions tear a write at any byte, so a system that is correct on real disks can fail on them.
+    let tears = schedule.steps.iter().any(|step| {
+        matches!(step.action, Action::Fault(Fault::PowerLoss { kept_percent: 1..100, .. }))
+    });
     let earlier = (1..KernelVersion::LATEST.number()).rev().filter_map(KernelVersion::new);
+    let earlier = earlier.filter(|version| !tears || version.has(KernelBehaviour::WholeSectors));
     let fails = |version: &KernelVersion| {
         matches!(subject.run_and_judge(&on_version(schedule, *version)).1, RunVerdict::Broken(_))
     };
