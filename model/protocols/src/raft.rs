@@ -14,7 +14,7 @@
 //! Nodes report the same facts in each step as an implementation would, and the same
 //! [`FastLogChecker`](schism_reference::FastLogChecker) that checks real nodes checks these. For
 //! this, a state also contains what was reported before
-//! ([`CheckerState`](schism_reference::CheckerState)).
+//! (`CheckerState`).
 
 use stateright::{Model, Path, Property};
 

@@ -31,8 +31,8 @@ use schism_recording::behaviour::Topic;
 use schism_recording::observation::observe;
 use schism_recording::trace::{End, Trace};
 use schism_reference::Clause;
+use schism_search::generate::OperationSet;
 use schism_search::generate::episodes::Limits;
-use schism_search::generate::{OperationSet, Shape};
 use schism_simulator::hosted_node::{self, BootContext, HostedNode};
 use schism_simulator::{Op, Recording};
 use std::fmt::Debug;
@@ -68,6 +68,7 @@ pub use crate::engine::subject::runner::Runner;
 pub use manual_cluster::Cluster;
 pub use proptest_strategy::{ScheduleTree, Schedules, schedules};
 pub use run_methods::Cases;
+pub use schism_search::generate::Shape;
 
 /// Creates a check of a cluster. `boot` creates each node: at the start, and again after each crash
 /// from the files that are left on the node's disk.

@@ -16,8 +16,7 @@ use std::marker::PhantomData;
 ///
 /// ```
 /// use proptest::prelude::*;
-/// use schism::check::schedules;
-/// use schism::generate::Shape;
+/// use schism::check::{Shape, schedules};
 /// use schism::spec::kv::PutGet;
 ///
 /// proptest!(|(schedule in schedules::<PutGet>(Shape::default()))| {

@@ -147,7 +147,7 @@ fn a_crash_keeps_all_changes_and_a_reboot_those_of_the_preparation() {
     survivors.reboot();
     let rebooted = run(real.path(), read, survivors.clone());
     assert_eq!(
-        (&rebooted.lines[1..], rebooted.unsupported.len()),
+        (&rebooted.lines[..], rebooted.unsupported.len()),
         (&["early", "old"].map(String::from)[..], 0)
     );
     for look in ["cat synced", "ls"] {

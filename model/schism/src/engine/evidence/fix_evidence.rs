@@ -30,7 +30,6 @@ use schism_search::saved_failure::conditions::SystemDigests;
 use schism_search::saved_failure::migrate::format_comment;
 use schism_search::saved_failure::{SavedFailure, fields};
 use std::collections::BTreeSet;
-use std::ffi::OsStr;
 use std::path::Path;
 
 /// The comments of a saved failure that name an input of its property, and an action that failed in its own run.
@@ -333,15 +332,17 @@ fn changed_only_tests(subject: &Subject<AnyNode>, saved: &SavedFailure) -> Optio
 
 /// Why the pass of an old file may be due to a correction of the simulated kernel, and not to one of the system.
 fn changed_only_kernel(subject: &Subject<AnyNode>, saved: &SavedFailure) -> Option<String> {
-    let file_name = |target: &str| Path::new(target).file_name().map(OsStr::to_owned);
-    let is_same_target = file_name(saved.target.as_deref()?) == file_name(&subject.name);
+    let is_recorded = saved.target.is_some() || fields(&saved.text, "runs").next().is_some();
     let is_exposed = saved.migration().predates_system_digests
         && subject.policy().has_kernel
-        && subject.changed_programs(saved).is_empty();
-    (is_exposed && is_same_target).then(|| {
+        && subject.changed_programs(saved).is_empty()
+        && saved.target.as_ref().is_none_or(|target| {
+            Path::new(target).file_name() == Path::new(&subject.name).file_name()
+        });
+    (is_recorded && is_exposed).then(|| {
         format!(
             "the simulated kernel has been corrected since, while no program is known to have changed. If you have \
-             fixed the bug, replace the comment `# format` by `{}`",
+             fixed the bug, give the file the comment `{}` in place of any other format",
             format_comment().trim_end()
         )
     })
