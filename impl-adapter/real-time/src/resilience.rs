@@ -18,7 +18,6 @@ use std::io::Result;
 mod client;
 mod client_trials;
 mod flaw;
-mod migrate;
 mod report;
 mod service_trials;
 pub mod services;

@@ -1,7 +1,9 @@
 //! The results of the trials as plain data, which is saved as JSON or printed as a table.
 
-use super::migrate::{self, VERSION};
+mod migrate;
+
 use jiff::Timestamp;
+use migrate::VERSION;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};

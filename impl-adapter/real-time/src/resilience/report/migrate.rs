@@ -1,6 +1,6 @@
 //! Reads the stored resilience reports of all releases. No other code knows their older forms.
 
-use super::report::Report;
+use super::Report;
 use serde::Deserialize;
 use std::io::{Error, ErrorKind, Result};
 use std::num::NonZeroU64;
