@@ -3,7 +3,7 @@
 
 use crate::engine::subject::{RunVerdict, Subject};
 use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
-use schism_core::fault::Fault;
+use schism_core::fault::{Fault, KeptData};
 use schism_core::schedule::{Action, Schedule};
 use schism_core::warning::WarningKind;
 use schism_recording::trace::Trace;
@@ -41,7 +41,13 @@ pub(crate) fn doubt_version(
     };
     // The first versions tear a write at any byte, so a system that is correct on real disks can fail on them.
     let tears = schedule.steps.iter().any(|step| {
-        matches!(step.action, Action::Fault(Fault::PowerLoss { kept_percent: 1..100, .. }))
+        matches!(
+            step.action,
+            Action::Fault(
+                Fault::PowerLoss { kept_percent: 1..100, .. }
+                    | Fault::AtFile { kept: Some(KeptData::Percent(1..100)), .. }
+            )
+        )
     });
     let earlier = (1..KernelVersion::LATEST.number()).rev().filter_map(KernelVersion::new);
     let earlier = earlier.filter(|version| !tears || version.has(KernelBehaviour::WholeSectors));
