@@ -36,6 +36,8 @@ fn a_regression_file_of_a_later_format_is_refused_for_rust_nodes_too() {
     let folder = Folder::new("later-format");
     folder.file("a.schedule", "# target raft-rs\n# fails  a: b\n# format 99\nnodes 3 quiet");
     expect(&folder, "schism replay a.schedule", 2, &format!("format 99, {LATER}"));
+    folder.file("b.schedule", "# target raft-rs\n# format 12 (text)\nnodes 3 quiet");
+    expect(&folder, "schism replay b.schedule", 2, &format!("format 12, {LATER}"));
     let save = "mkdir -p saved/raft-rs; cp a.schedule saved/raft-rs";
     expect(&folder, &format!("{save}; {SEARCH} --save saved"), 3, LATER);
 }
@@ -57,6 +59,7 @@ fn a_search_names_the_files_of_its_corpus_that_it_does_not_use() {
     for (text, reason) in [
         ("nodes 3 quiet; @never", "00.schedule: "),
         ("# format 99\nnodes 3 quiet", LATER),
+        ("# format 12 (text)\nnodes 3 quiet", "00.schedule: it has format 12"),
         ("nodes 40 quiet", "does not use its number of nodes"),
     ] {
         folder.file("00.schedule", text);

@@ -101,10 +101,14 @@ impl SavedFailure {
         self.migrate().or_else(|_| today()).expect("this release knows its own format")
     }
 
-    /// The number in the comment `format`. One that is too large for the type counts as the largest.
+    /// The number in the comment `format`, which a remark may follow. One that is too large for the type counts as
+    /// the largest.
     fn format(&self) -> Option<u32> {
         let is_number = |word: &&str| word.bytes().all(|byte| byte.is_ascii_digit());
-        let number = fields(&self.text, "format").find(is_number);
+        let values = || fields(&self.text, "format");
+        let first_words = values().filter_map(|value| value.split_whitespace().next());
+        // The explanation at the top of a file can have a line that begins with the same word.
+        let number = values().chain(first_words).find(is_number);
         number.map(|it| it.parse().unwrap_or(u32::MAX))
     }
 
@@ -140,6 +144,8 @@ mod tests {
         assert_eq!(kernel("# format 6\nnodes 1"), Ok(3));
         assert_eq!(kernel("# format of keys\nnodes 1"), Ok(KernelVersion::LATEST.number()));
         assert!(kernel("# fails  a: b\n# format 12\nnodes 1").is_err());
+        assert!(kernel("# fails  a: b\n# format 12 (text)\nnodes 1").is_err());
+        assert_eq!(kernel("# format 12 of the log\n# format 6\nnodes 1"), Ok(3));
         assert!(kernel("# fails  a: b\n# format 99999999999\nnodes 1").is_err());
     }
 
