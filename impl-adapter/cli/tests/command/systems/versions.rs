@@ -1,6 +1,7 @@
 //! Schedules without a version, which may have been written for an earlier release.
 
 use super::whole_systems::{IDLE_NODE, Target};
+use schism_search::saved_failure::conditions::ProgramFile;
 
 /// Before version 6, a request is still unacknowledged after 20 ms.
 const NEEDS_QUICK_ACKNOWLEDGEMENT: &str =
@@ -71,18 +72,56 @@ fn a_corrected_defect_of_an_earlier_version_fails_no_schedule() {
     }
 }
 
+const CORRECTED: &str = "the simulated kernel has been corrected since";
+const OLD_FAILURE: &str = "# fails  no panic: a node ends by itself\n# time   virtual";
+
+/// A target that runs the script `server`, and passes.
+fn passing_target() -> Target {
+    let keys = IDLE_NODE.replace("sleep 9999", "{here}/server");
+    Target::new(&keys, &[("server", "exec sleep 9999"), ("tests/finally_a", "true")])
+}
+
 #[test]
 fn an_old_failure_that_vanishes_with_the_same_programs_is_inconclusive() {
-    let test = "test -n \"$ANTITHESIS_STOP_FAULTS\"";
-    let target = Target::new(IDLE_NODE, &[("tests/finally_a", test)]);
-    let changed = "# runs   0123456789abcdef server\n";
+    let target = passing_target();
+    let server = ProgramFile::read(&target.0.path().join("server")).expect("it was written");
+    let same = format!("# runs   {} server", server.digest);
+    // The digest of the system also differs if a program has only moved.
+    let digests = "# system 0123456789abcdef\n# checks 0123456789abcdef";
+    let replaced = "# runs   0123456789abcdef server";
     for (comments, code, text) in [
-        ("# format 6\n".to_owned(), 3, "the simulated kernel has been corrected since"),
-        (format!("# format 6\n{changed}"), 0, "passed"),
-        ("# format 11\n".to_owned(), 0, "passed"),
+        (format!("# target my.toml\n# format 6\n{same}"), 3, CORRECTED),
+        (format!("# format 6\n{same}"), 3, CORRECTED),
+        (format!("# format 6\n{same}\n# runs   0123456789abcdef unused"), 3, CORRECTED),
+        (format!("# format 9\n{same}\n{digests}"), 3, CORRECTED),
+        (format!("# format 6\n{replaced}"), 0, "passed"),
+        (format!("# format 9\n{replaced}\n{digests}"), 0, "passed"),
+        (format!("# format 9\n{same}\n# checks 0123456789abcdef"), 0, "passed"),
+        (format!("# format 11\n{same}\n{digests}"), 0, "passed"),
     ] {
-        let failure = "# target my.toml\n# fails  tests: finally_a fails\n# time   virtual";
-        target.write("steps", &format!("{failure}\n{comments}nodes 1 quiet"));
+        target.write("steps", &format!("{OLD_FAILURE}\n{comments}\nnodes 1 quiet"));
         target.expect("replay steps --target my.toml --no-neighbours", code, text);
     }
+}
+
+#[test]
+fn an_old_failure_is_not_fixed_by_another_name_of_its_target() {
+    let target = passing_target();
+    let keys = std::fs::read_to_string(target.0.path().join("my.toml")).expect("it was written");
+    target.write("copy.toml", &format!("# The same settings.\n{keys}"));
+    target.write("buggy.toml", &format!("{keys}\nenv = {{ BUG = '1' }}"));
+    for (file, original, code, text) in [
+        ("proptest-regressions/gone.toml/a.schedule", "gone.toml", 3, CORRECTED),
+        ("proptest-regressions/my.toml/a.schedule", "gone.toml", 3, CORRECTED),
+        ("proptest-regressions/buggy.toml/a.schedule", "buggy.toml", 0, "passed"),
+        ("steps", "copy.toml", 3, CORRECTED),
+        ("steps", "buggy.toml", 0, "passed"),
+        // Nothing tells this from a fix in the settings.
+        ("steps", "gone.toml", 0, "passed"),
+    ] {
+        target
+            .write(file, &format!("# target {original}\n{OLD_FAILURE}\n# format 8\nnodes 1 quiet"));
+        target.expect(&format!("replay {file} --target my.toml --no-neighbours"), code, text);
+    }
+    target.expect("check my.toml --cases 1 --seed 1", 0, CORRECTED);
 }

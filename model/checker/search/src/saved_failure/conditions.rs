@@ -174,15 +174,23 @@ impl SavedFailure {
         changed.map(|file| file.path).collect()
     }
 
+    /// The program that has the name of a [changed](SavedFailure::changed_programs) one, and new content. A program that
+    /// is only missing may never have run, so only a replacement shows a change.
+    pub fn find_replacement<'a>(
+        &self,
+        name: &str,
+        current: &'a [ProgramFile],
+    ) -> Option<&'a ProgramFile> {
+        let is_named = |now: &&ProgramFile| without_directory(&now.path) == without_directory(name);
+        let is_unsaved = |now: &&ProgramFile| !self.text.contains(&now.digest.to_string());
+        current.iter().filter(is_unsaved).find(is_named)
+    }
+
     /// A sentence for each program of the failure that is not among these.
     pub fn missing_programs(&self, current: &[ProgramFile]) -> Vec<String> {
-        let describe = |path: String| {
-            let is_named =
-                |now: &&ProgramFile| now.path == path || without_directory(&now.path) == path;
-            let is_unsaved = |now: &&ProgramFile| !self.text.contains(&now.digest.to_string());
-            if let Some(now) = current.iter().filter(is_unsaved).find(is_named) {
-                format!("{} has changed since the failure was saved", now.path)
-            } else {
+        let describe = |path: String| match self.find_replacement(&path, current) {
+            Some(now) => format!("{} has changed since the failure was saved", now.path),
+            None => {
                 format!("the failure was saved with {path}, and no program of this run equals it")
             }
         };

@@ -54,8 +54,6 @@ pub struct Migration {
     pub marks_any_target: bool,
     /// Whether the simulator has been corrected since, so that the same code can have another trace.
     pub predates_corrections: bool,
-    /// Whether it is too old to record the digest of its system, or the corrections that it could depend on.
-    pub predates_system_digests: bool,
     /// The clauses that did not exist yet. They would change the name of its failure.
     pub later_clauses: &'static [Clause],
 }
@@ -86,7 +84,6 @@ impl SavedFailure {
             marks_by_name: predates_identities && self.messages().next().is_none(),
             marks_any_target: !has_mask_digests && !self.has_digests(),
             predates_corrections: format < if has_programs { FORMAT } else { 9 },
-            predates_system_digests: format < 9,
             later_clauses: match format {
                 ..9 => &[Clause::TermsNeverFall, Clause::MatchedIsStored],
                 _ => &[],
@@ -154,13 +151,13 @@ mod tests {
         let migrate = |format: u32| {
             let text = format!("# fails  a: b\n# format {format}\n# time   virtual\nnodes 1");
             let it = SavedFailure::parse(&text).migration();
-            let gaps = [it.predates_corrections, it.predates_system_digests, it.marks_any_target];
+            let gaps = [it.predates_corrections, it.marks_any_target];
             (gaps, [it.marks_by_name, !it.has_detailed_names], it.later_clauses.len())
         };
-        assert_eq!(migrate(6), ([true; 3], [true; 2], 2));
-        assert_eq!(migrate(7), ([true; 3], [true, false], 2));
-        assert_eq!(migrate(8), ([true; 3], [false; 2], 2));
-        assert_eq!(migrate(9), ([true, false, false], [false; 2], 0));
-        assert_eq!(migrate(FORMAT), ([false; 3], [false; 2], 0));
+        assert_eq!(migrate(6), ([true; 2], [true; 2], 2));
+        assert_eq!(migrate(7), ([true; 2], [true, false], 2));
+        assert_eq!(migrate(8), ([true; 2], [false; 2], 2));
+        assert_eq!(migrate(9), ([true, false], [false; 2], 0));
+        assert_eq!(migrate(FORMAT), ([false; 2], [false; 2], 0));
     }
 }

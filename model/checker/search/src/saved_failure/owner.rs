@@ -234,6 +234,36 @@ pub fn relocated_target(file: &Path, saved: &SavedFailure) -> Option<String> {
     real_file(target.as_ref()).is_none_or(is_better).then(|| shorten(&found).display().to_string())
 }
 
+/// Whether `target` has other settings than the target of the saved failure in `file`. The name of a target can be
+/// followed by the command of its nodes.
+///
+/// If the original target file is gone from the directory of its failures, it was probably renamed. A failure that is
+/// stored anywhere else records only a name, so another name must count as other settings.
+#[must_use]
+pub fn has_other_settings(file: &Path, saved: &SavedFailure, target: &str) -> bool {
+    let (Some(saved_target), Ok(file)) = (&saved.target, file.canonicalize()) else { return false };
+    let directory = file.parent().map(file_name).unwrap_or_default();
+    let original = match is_target_file(&directory) {
+        true => find_target_file(&file, Some(saved), None),
+        false => real_file(&file.with_file_name("").join(saved_target))
+            .or_else(|| real_file(saved_target.as_ref()))
+            .filter(|_| is_target_file(saved_target)),
+    };
+    if let Some(original) = original {
+        return read_settings(&original) != read_settings(target.as_ref());
+    }
+    let words = |target: &str| Vec::from_iter(target.split(' ').map(|it| file_name(it.as_ref())));
+    let is_stored = is_target_file(&directory) || directory == folder_name(target);
+    !is_stored && words(saved_target) != words(target)
+}
+
+/// The lines of a target file, without those that are blank or only a comment.
+fn read_settings(path: &Path) -> Vec<String> {
+    let text = fs::read_to_string(path).unwrap_or_default();
+    let lines = text.lines().map(str::trim);
+    lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(str::to_owned).collect()
+}
+
 /// The canonical path of the existing target file that a saved failure belongs to. If its root does not reveal the
 /// working directory, the directories above `candidate` are tried, too.
 pub(super) fn find_target_file(

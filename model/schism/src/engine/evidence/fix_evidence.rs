@@ -5,6 +5,8 @@
 use super::account::{count_facts, kind_of, needs_of_run, run_account};
 use super::instrumentation::{UNDEFINED_BEHAVIOUR, instrumentation};
 use super::test_results::{RESULT, missing_result, result_comments};
+use crate::engine::execute::Engine;
+use crate::engine::execute::schedule_files::node_arguments;
 use crate::engine::subject::Subject;
 use schism_core::availability::AVAILABLE;
 use schism_core::fault::{Fault, TestKind};
@@ -28,6 +30,7 @@ use schism_reference::{Clause, SkippedClauses};
 use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
 use schism_search::saved_failure::conditions::SystemDigests;
 use schism_search::saved_failure::migrate::format_comment;
+use schism_search::saved_failure::owner::has_other_settings;
 use schism_search::saved_failure::{SavedFailure, fields};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -268,7 +271,7 @@ pub(crate) fn refute_fix(
             let is_same_run = saved.digest == Some(trace.digest);
             unchanged_system(saved.digests()?, subject.digests()?, is_same_run)
         }
-        false => changed_only_tests(subject, saved).or_else(|| changed_only_kernel(subject, saved)),
+        false => changed_only_tests(subject, saved),
     })?;
     Some(format!("it failed `{failure}`, and {reason}"))
 }
@@ -311,12 +314,19 @@ fn unchanged_system(saved: SystemDigests, now: SystemDigests, is_same_run: bool)
     Some(format!("{change}. {advice}"))
 }
 
-/// The test commands of a file of an earlier release that have changed, and whether all other programs are the same.
+/// The names of the programs of a saved failure that now have other content.
+fn replaced_programs(subject: &Subject<AnyNode>, saved: &SavedFailure) -> Vec<String> {
+    let current = subject.programs.as_ref().map_or(&[][..], |it| it.files());
+    let mut names = saved.changed_programs(current);
+    names.retain(|name| saved.find_replacement(name, current).is_some());
+    names
+}
+
+/// The test commands of a file of an earlier release that have changed, and whether no other program is known to have.
 fn changed_tests(subject: &Subject<AnyNode>, saved: &SavedFailure) -> (Vec<String>, bool) {
+    let is_test = |name: &String| TestKind::of(name).is_some() || name.starts_with("helper_");
     let changed = subject.programs.iter().flat_map(|it| saved.changed_programs(it.files()));
-    let (tests, others): (Vec<String>, Vec<String>) =
-        changed.partition(|name| TestKind::of(name).is_some() || name.starts_with("helper_"));
-    (tests, others.is_empty())
+    (changed.filter(is_test).collect(), replaced_programs(subject, saved).iter().all(is_test))
 }
 
 /// Such a file records only programs. A report of TAP or JUnit XML shows that an edited test still gives a result.
@@ -330,19 +340,31 @@ fn changed_only_tests(subject: &Subject<AnyNode>, saved: &SavedFailure) -> Optio
     })
 }
 
-/// Why the pass of an old file may be due to a correction of the simulated kernel, and not to one of the system.
-fn changed_only_kernel(subject: &Subject<AnyNode>, saved: &SavedFailure) -> Option<String> {
-    let is_recorded = saved.target.is_some() || fields(&saved.text, "runs").next().is_some();
-    let is_exposed = saved.migration().predates_system_digests
-        && subject.policy().has_kernel
-        && subject.changed_programs(saved).is_empty()
-        && saved.target.as_ref().is_none_or(|target| {
-            Path::new(target).file_name() == Path::new(&subject.name).file_name()
-        });
-    (is_recorded && is_exposed).then(|| {
+/// Why the pass of the old file at `path` may be due to a correction of the simulated kernel, and not to one of the
+/// system. Only a program with new content or a target with other settings shows a change. Another digest of the system
+/// does not, since it covers the paths in commands.
+pub(crate) fn changed_only_kernel(
+    engine: &Engine,
+    saved: &SavedFailure,
+    path: Option<&Path>,
+) -> Option<String> {
+    let (subject, failure) = (&engine.subject, saved.failure.as_ref()?);
+    let migration = saved.migration();
+    // A user can delete the comments about the system to vouch for a fix.
+    let is_recorded = match saved.has_digests() {
+        true => saved.digests().is_some() && migration.is_numbered,
+        false => saved.target.is_some() || fields(&saved.text, "runs").next().is_some(),
+    };
+    if !is_recorded || !migration.predates_corrections || !subject.policy().has_kernel {
+        return None;
+    }
+    let target = format!("{}{}", subject.name, node_arguments(&engine.settings));
+    let has_changed = !replaced_programs(subject, saved).is_empty()
+        || path.is_some_and(|path| has_other_settings(path, saved, &target));
+    (!has_changed).then(|| {
         format!(
-            "the simulated kernel has been corrected since, while no program is known to have changed. If you have \
-             fixed the bug, give the file the comment `{}` in place of any other format",
+            "it failed `{failure}`, and the simulated kernel has been corrected since, while no program is known to \
+             have changed. If you have fixed the bug, give the file the comment `{}` in place of any other format",
             format_comment().trim_end()
         )
     })

@@ -8,7 +8,9 @@ use super::read_saved_files;
 use super::replay::{judge_parsed, replay_parsed};
 use super::variations::{ListResult, try_other_points, try_small_cases};
 use crate::engine::evidence::count_effective_steps;
-use crate::engine::evidence::fix_evidence::{missing_check, refute_fix, remaining_symptom};
+use crate::engine::evidence::fix_evidence::{
+    changed_only_kernel, missing_check, refute_fix, remaining_symptom,
+};
 use crate::engine::execute::Engine;
 use crate::engine::execute::time_limits::{Reruns, run_cases};
 use crate::engine::explain::report::{CheckReport, ReplayResult};
@@ -213,10 +215,11 @@ pub(crate) fn verify_fix(
     }
     let has_passed = matches!(result, ReplayResult::Passes { .. });
     let (result, neighbours) = try_neighbours(engine, file, path, result, &mut run);
+    let refute = || run.refutation.or_else(|| changed_only_kernel(engine, file.0, path));
     let gap = match result {
-        ReplayResult::Passes { .. } => run.gap.or(run.refutation),
+        ReplayResult::Passes { .. } => run.gap.or_else(refute),
         // Neighbours with the symptom have no verdict.
-        ReplayResult::Unknown(_) if has_passed => run.refutation,
+        ReplayResult::Unknown(_) if has_passed => refute(),
         _ => None,
     };
     FixVerdict {
