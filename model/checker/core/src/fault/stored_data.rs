@@ -216,6 +216,16 @@ impl Fault {
         }
     }
 
+    /// Whether this is a power loss that keeps a share of the unsynced data, and so may tear a write.
+    #[must_use]
+    pub const fn may_tear_write(&self) -> bool {
+        matches!(
+            self,
+            Fault::PowerLoss { kept_percent: 1..100, .. }
+                | Fault::AtFile { kept: Some(KeptData::Percent(1..100)), .. }
+        )
+    }
+
     /// A crash at the same point, if this is the power loss of one node.
     pub fn without_power_loss(&self) -> Option<Fault> {
         match self.clone() {

@@ -3,7 +3,7 @@
 
 use crate::engine::subject::{RunVerdict, Subject};
 use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
-use schism_core::fault::{Fault, KeptData};
+use schism_core::fault::Fault;
 use schism_core::schedule::{Action, Schedule};
 use schism_core::warning::WarningKind;
 use schism_recording::trace::Trace;
@@ -13,6 +13,13 @@ use schism_search::any_node::{AnyNode, AnyOp};
 fn depends_on_version(subject: &Subject<AnyNode>) -> bool {
     let capabilities = subject.capabilities();
     !capabilities.is_real_time && (subject.policy().has_kernel || capabilities.has_files)
+}
+
+fn faults(schedule: &Schedule<AnyOp>) -> impl Iterator<Item = &Fault> {
+    schedule.steps.iter().filter_map(|step| match &step.action {
+        Action::Fault(fault) => Some(fault),
+        _ => None,
+    })
 }
 
 /// The same schedule with a version in its header.
@@ -40,15 +47,7 @@ pub(crate) fn doubt_version(
         depends_on_version(subject) || (has_awaited_followers && *version == without_wait)
     };
     // The first versions tear a write at any byte, so a system that is correct on real disks can fail on them.
-    let tears = schedule.steps.iter().any(|step| {
-        matches!(
-            step.action,
-            Action::Fault(
-                Fault::PowerLoss { kept_percent: 1..100, .. }
-                    | Fault::AtFile { kept: Some(KeptData::Percent(1..100)), .. }
-            )
-        )
-    });
+    let tears = faults(schedule).any(Fault::may_tear_write);
     let earlier = (1..KernelVersion::LATEST.number()).rev().filter_map(KernelVersion::new);
     let earlier = earlier.filter(|version| !tears || version.has(KernelBehaviour::WholeSectors));
     let fails = |version: &KernelVersion| {
