@@ -69,7 +69,7 @@ fn hide_in_remarks(remarks: &mut Remarks, secrets: &Secrets) {
     #[rustfmt::skip]
     let Remarks {
         doubts, violation, notes, warnings, logs, unsettled, programs, own_checks, account,
-        fact_lines: _, groups: _, stalls: _, link_latency: _, failing_version: _, has_failed_set_up: _, feedback: _,
+        fact_lines: _, groups: _, stalls: _, link_latency: _, failing_header: _, has_failed_set_up: _, feedback: _,
         clients: ClientRemarks {
             errors, error_messages, unreadable_answers, exchanges, evidence_without_faults: _, flushes: _,
         },

@@ -15,6 +15,7 @@ use schism_core::warning::{Warning, WarningKind};
 use schism_history::history::{History, Moment, Operation, Outcome};
 use schism_history::id::{NodeId, RequestId};
 use schism_history::internal::failure_name::EXIT_LOCATION;
+use schism_history::seed::Seed;
 use schism_history::spec::Spec;
 use schism_history::time::Time;
 use schism_history::verdict::Violation;
@@ -111,8 +112,8 @@ pub struct Remarks {
     pub fact_lines: Vec<schism_reference::fact::FactLine>,
     /// The reports about replication groups.
     pub groups: Groups,
-    /// The earlier version on which the schedule fails, if it names none and passes on the latest.
-    pub failing_version: Option<KernelVersion>,
+    /// The version and the seed with which the schedule fails, if it passes and may be for an earlier release.
+    pub failing_header: Option<(KernelVersion, Seed)>,
     pub clients: ClientRemarks,
     pub processes: ProcessRemarks,
     pub ending: EndingRemarks,

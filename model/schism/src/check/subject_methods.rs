@@ -88,7 +88,7 @@ fn restoring<N: Node>(
 }
 
 impl Subject<schism_search::any_node::AnyNode> {
-    /// Why a pass of this file would mislead, if it has no version and fails on an earlier one.
+    /// Why a pass of this file would mislead, if it may be for an earlier release and fails with another version or seed.
     pub fn doubt_version(&self, saved: &SavedFailure) -> Option<String> {
         let schedule = self.parse(&saved.text).ok().filter(|_| !saved.has_version())?;
         crate::engine::evidence::earlier_versions::doubt_schedule(self, &schedule)

@@ -72,6 +72,27 @@ fn a_corrected_defect_of_an_earlier_version_fails_no_schedule() {
     }
 }
 
+/// The set-up draws the leader, which cannot start again after a crash.
+const FRAGILE_LEADER: &str = "test -e leads && kill -SEGV $$
+test $1 = 2 && test $(od -An -N1 -tu1 /dev/urandom) -lt 24 && touch leads
+sync; touch up; exec sleep 9999";
+
+#[test]
+fn a_schedule_for_an_earlier_release_is_tried_with_other_first_leaders() {
+    let keys = "nodes = 2\nsurvives = 'crashes'\ntests = 'tests'\nready = 'test -e up'
+        start = '{here}/node {id}'\nleads = 'test -e leads -o {id} = 1'";
+    let target = Target::new(keys, &[("node", FRAGILE_LEADER), ("tests/finally_a", "")]);
+    let replay = |header: &str, code, text| {
+        target.write("steps", &format!("nodes 2 quiet {header} survives crashes; @1s crash n2"));
+        target.expect("replay steps --target my.toml", code, text)
+    };
+    replay("version 7", 0, "passed");
+    replay("version 6", 1, "fails only with another seed");
+    let report = replay("", 1, "fails only with another seed");
+    let seed = report.split('`').find(|it| it.starts_with("seed 0x")).expect(&report);
+    replay(&format!("{seed} version 7"), 1, "FAILED");
+}
+
 const CORRECTED: &str = "the simulated kernel has been corrected since";
 const OLD_FAILURE: &str = "# fails  no panic: a node ends by itself\n# time   virtual";
 

@@ -4,7 +4,7 @@ use super::FailingFile;
 use super::neighbours::{FixVerdict, ReplayedRun, report_neighbour, verify_fix};
 use super::recovery_time::judge_with_enough_time;
 use crate::engine::evidence::account::account_of_run;
-use crate::engine::evidence::earlier_versions::{describe_version, doubt_version, on_version};
+use crate::engine::evidence::earlier_versions::{describe_header, doubt_version, with_header};
 use crate::engine::evidence::fix_evidence::unfinished_check;
 use crate::engine::evidence::{
     count_effective_steps, missing_evidence, run_evidence, try_without_faults, written_scope,
@@ -227,10 +227,10 @@ pub(crate) fn replay_parsed(
     let mut checked = CheckReport::new(&subject.name);
     let (ran, result, trace) = judge_with_enough_time(engine, saved, schedule);
     let schedule = &ran;
-    if let Some(version) = trace.remarks.failing_version {
-        let older = on_version(schedule, version);
+    if let Some(header) = trace.remarks.failing_header {
+        let older = with_header(schedule, header);
         let (mut checked, trace) = replay_parsed(engine, saved, &older, path, place);
-        checked.add_paragraph(ReportTopic::Other("caution"), &describe_version(&older));
+        checked.add_paragraph(ReportTopic::Other("caution"), &describe_header(schedule, header));
         return (checked, trace);
     }
     let is_written_pass = saved.failure.is_none() && matches!(result, ReplayResult::Passes { .. });
