@@ -79,8 +79,11 @@ async fn wait_until_serving(cluster: &mut impl Cluster) -> Result<()> {
     for node in nodes.cycle() {
         let operation = cluster.ask(node, read.clone());
         let is_ok = succeeds(cluster, operation).await?;
-        let error: Option<Value> =
-            cluster.exchange().errors.last().and_then(|(_, text)| serde_json::from_str(text).ok());
+        let error: Option<Value> = cluster
+            .exchange()
+            .errors
+            .last()
+            .and_then(|(_, it)| serde_json::from_str(&it.text).ok());
         let code = error.and_then(|error| to_number(&error["code"]));
         // Many nodes pass on the error of a service while nothing is written.
         if is_ok || matches!(code, Some(CRASH | NO_SUCH_KEY)) {
@@ -107,7 +110,7 @@ fn setup_error(cluster: &impl Cluster, node: NodeId, what: &str) -> Error {
     Error::other(cluster.protocol_error().unwrap_or_else(|| {
         let errors = cluster.last_errors(node);
         let exchange = cluster.exchange();
-        let last = exchange.errors.last().map(|(_, text)| text).or(exchange.stray.as_ref());
+        let last = exchange.errors.last().map(|(_, it)| &it.text).or(exchange.stray.as_ref());
         let last = last.map(|text| format!(": {text}")).unwrap_or_default();
         format!("{what}{last}. {errors}")
     }))

@@ -14,7 +14,7 @@ use schism::seed::Draws;
 use schism::{ClientId, Node, NodeId, RequestId, Schedule, Spec};
 use schism_core::schedule::{Action, Timing};
 use schism_recording::trace;
-use schism_recording::trace::{EventKind, ProgramRemarks, Trace};
+use schism_recording::trace::{ClientError, ClientErrorKind, EventKind, ProgramRemarks, Trace};
 use schism_search::any_node::{AnyOp, AnyRet, AnySpec};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, VecDeque};
@@ -56,7 +56,7 @@ pub(super) struct Exchange {
     /// For each node, its messages to other nodes, and those to and from services.
     pub sent: Vec<u64>,
     /// The errors that clients got, each with the index of its operation.
-    pub errors: Vec<(usize, String)>,
+    pub errors: Vec<(usize, ClientError)>,
     /// The request of each operation with its answer; `None` if no report will quote them.
     pub quoted: Option<BTreeMap<usize, trace::Exchange>>,
     /// The last message that a client ignored, because it answered none of its requests.
@@ -204,11 +204,12 @@ impl Exchange {
         let (client, answered) = self.open.remove(&index)?;
         let error = match (&operation.outcome, answered) {
             (Outcome::Ok(_), _) => None,
-            (_, Some(error)) => Some(error),
-            (Outcome::Refused, None) => Some("the request was not sent".to_owned()),
+            (_, Some(error)) => Some(error.into()),
+            (Outcome::Refused, None) => Some("the request was not sent".to_owned().into()),
             (Outcome::Unknown, None) => {
                 let stray = self.stray.as_ref().map(|text| format!("; {text}")).unwrap_or_default();
-                Some(format!("no answer within {:?}{stray}", self.timing.client_timeout))
+                let text = format!("no answer within {:?}{stray}", self.timing.client_timeout);
+                Some(ClientError { kind: ClientErrorKind::TimedOut, text })
             }
         };
         self.acknowledged += u64::from(error.is_none() && !AnySpec::is_read(&operation.op));

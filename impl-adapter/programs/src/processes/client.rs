@@ -24,7 +24,7 @@ use schism::NodeId;
 use schism::history::Outcome;
 use schism::spec::workload::{Op, Ret};
 use schism_linux_kernel::START_VARIABLE;
-use schism_recording::trace::Exchange;
+use schism_recording::trace::{ClientError, ClientErrorKind, Exchange};
 use schism_search::any_node::{AnyOp, AnyRet};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -124,6 +124,12 @@ impl Reply<()> {
 pub(super) enum Problem {
     /// An error that a fault can cause.
     Error(String),
+    /// See [`RequestError::NotSent`].
+    NotSent(String),
+    /// See [`RequestError::TimedOut`].
+    TimedOut(String),
+    /// See [`RequestError::Ended`].
+    Ended(String),
     /// See [`RequestError::Migrating`].
     Migrating(String),
     /// An error that points to a mistake in the target file, such as a wrong password.
@@ -137,11 +143,31 @@ pub(super) enum Problem {
 impl Problem {
     pub(super) fn text(&self) -> &str {
         let (Problem::Error(text)
+        | Problem::NotSent(text)
+        | Problem::TimedOut(text)
+        | Problem::Ended(text)
         | Problem::Migrating(text)
         | Problem::Setup(text)
         | Problem::Unreadable(text)
         | Problem::Garbage(text)) = self;
         text
+    }
+
+    /// Whether it points to a mistake in the target file if it persists without faults.
+    pub(super) const fn suggests_mistake(&self) -> bool {
+        matches!(self, Self::Setup(_) | Self::Ended(_) | Self::Unreadable(_) | Self::Garbage(_))
+    }
+}
+
+impl From<Problem> for ClientError {
+    fn from(problem: Problem) -> ClientError {
+        let kind = match problem {
+            Problem::NotSent(_) => ClientErrorKind::NotSent,
+            Problem::TimedOut(_) => ClientErrorKind::TimedOut,
+            Problem::Ended(_) => ClientErrorKind::ClientEnded,
+            _ => ClientErrorKind::Other,
+        };
+        ClientError { kind, text: problem.to_string() }
     }
 }
 
@@ -156,6 +182,8 @@ impl fmt::Display for Problem {
 pub(super) enum RequestError {
     /// The operation had no effect, and never will.
     Refused(String),
+    /// The operation needs an earlier answer that the client does not have.
+    NotSent(String),
     /// Refused until the operator completes a migration of its keys.
     Migrating(String),
     /// Refused because of the set-up.
@@ -166,6 +194,8 @@ pub(super) enum RequestError {
     Unconfirmed(String),
     /// There is no complete answer, so the connection cannot be used again.
     Disconnected(String),
+    /// No answer came in time, so the connection cannot be used again.
+    TimedOut(String),
     /// The other side does not speak the protocol.
     Protocol(String),
     /// The server has accepted a write, and does not say whether it will take effect.
@@ -210,13 +240,16 @@ impl RequestError {
     fn classify<R>(self) -> (Outcome<R>, Problem) {
         match self {
             Self::Refused(text) => (Outcome::Refused, Problem::Error(text)),
+            Self::NotSent(text) => (Outcome::Refused, Problem::NotSent(text)),
+            Self::TimedOut(text) => (Outcome::Unknown, Problem::TimedOut(text)),
             Self::Migrating(text) => (Outcome::Refused, Problem::Migrating(text)),
             Self::Denied(text) => (Outcome::Refused, Problem::Setup(text)),
             Self::Unknown(text) | Self::Unconfirmed(text) | Self::Disconnected(text) => {
                 (Outcome::Unknown, Problem::Error(text))
             }
             Self::Protocol(text) => (Outcome::Unknown, Problem::Unreadable(text)),
-            Self::Accepted(text) | Self::Ended(text) => (Outcome::Unknown, Problem::Setup(text)),
+            Self::Accepted(text) => (Outcome::Unknown, Problem::Setup(text)),
+            Self::Ended(text) => (Outcome::Unknown, Problem::Ended(text)),
             Self::Garbage(text) => (Outcome::Unknown, Problem::Garbage(text)),
             Self::Redirect { .. } => {
                 (Outcome::Refused, Problem::Error(format!("more than {REDIRECTS_MAX} redirects")))
@@ -471,10 +504,11 @@ impl Clients {
                 Some(Driver::Command(connection)) => connection.unended_answer(),
                 _ => None,
             }
-            .unwrap_or_else(|| RequestError::Disconnected(self.describe_timeout())))
+            .unwrap_or_else(|| RequestError::TimedOut(self.describe_timeout())))
         });
         if let Err(
             RequestError::Disconnected(_)
+            | RequestError::TimedOut(_)
             | RequestError::Protocol(_)
             | RequestError::Accepted(_)
             | RequestError::Ended(_)

@@ -11,7 +11,7 @@ use schism::{Node, NodeId, Time};
 use schism_linux_kernel::{Ending, JobId, Output, guest};
 use schism_recording::behaviour::Topic;
 use schism_recording::scrape::Scrape;
-use schism_recording::trace::{DataDigest, End, Trace};
+use schism_recording::trace::{ClientError, ClientErrorKind, DataDigest, End, Trace};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::time::Duration;
 
@@ -182,6 +182,28 @@ pub(in crate::processes) enum Transfer {
     Import,
 }
 
+/// A [`ClientError`] in a message. The crate of that type does not depend on serde.
+#[derive(Serialize, Deserialize)]
+pub(in crate::processes) struct OperationError(#[serde(with = "ErrorFields")] pub ClientError);
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "ClientError")]
+struct ErrorFields {
+    #[serde(with = "ErrorKinds")]
+    kind: ClientErrorKind,
+    text: String,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "ClientErrorKind")]
+enum ErrorKinds {
+    NotSent,
+    NodeDown,
+    ClientEnded,
+    TimedOut,
+    Other,
+}
+
 /// A message of the operator.
 #[derive(Serialize, Deserialize)]
 pub(in crate::processes) enum Notice {
@@ -247,7 +269,7 @@ pub(in crate::processes) enum Notice {
         operation: usize,
         node: u32,
         outcome: Answer,
-        error: Option<String>,
+        error: Option<OperationError>,
         /// The fields of each [`Exchange`](schism::trace::Exchange).
         exchanges: Vec<(u64, u32, String, Option<String>)>,
     },

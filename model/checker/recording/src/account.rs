@@ -228,10 +228,9 @@ impl Account {
         self.small_cases.describe_search(self.undecided_case.is_some())
     }
 
-    /// The start of the error of an operation whose client command has died.
+    /// The start of the error of an operation whose client command has died. Stored results have it in the name of an
+    /// entry of [`Topic::Error`], so it must not change.
     pub const CLIENT_ENDED: &str = "the client ended without an answer";
-    /// The error of an operation for a node that a fault has ended.
-    pub const NODE_DOWN: &str = "the node was down";
 
     /// Adds to the counts of a thing.
     pub fn add(&mut self, topic: Topic, name: &str, counts: &Entry) {

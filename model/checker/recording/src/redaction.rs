@@ -3,19 +3,18 @@
 //!
 //! A text that is later compared or counted gets masks with digests, so that hiding changes no verdict.
 
-use crate::behaviour::{Account, Topic};
+use crate::behaviour::Topic;
 use crate::missed_claim::Miss;
 use crate::trace::{
     ASSERTION_PROPERTY, DataDigest, End, EventKind, OwnChecks, Remarks, TEST_PROPERTY, Trace,
 };
-use crate::trace::{ClientRemarks, EndingRemarks, ProcessRemarks, Symptoms};
+use crate::trace::{
+    ClientError, ClientErrorKind, ClientRemarks, EndingRemarks, ProcessRemarks, Symptoms,
+};
 use schism_core::node::Node;
 use schism_core::secrets::{Secrets, without_digests};
 use schism_history::seed::Seed;
 use schism_history::verdict::{Failure, Violation};
-
-/// The starts of the errors of clients that Schism words itself.
-const OWN_ERRORS: [&str; 3] = [Account::CLIENT_ENDED, Account::NODE_DOWN, "no answer within"];
 
 #[doc(hidden)]
 impl<N: Node> Trace<N> {
@@ -86,8 +85,9 @@ fn hide_in_remarks(remarks: &mut Remarks, secrets: &Secrets) {
         },
     } = remarks;
     let (mut quotes, mut sentences): (Vec<&mut String>, Vec<&mut String>) = Default::default();
-    for (index, error) in errors {
-        if OWN_ERRORS.iter().any(|start| error.starts_with(start)) {
+    for (index, ClientError { kind, text: error }) in errors {
+        use ClientErrorKind::{ClientEnded, NodeDown, TimedOut};
+        if matches!(kind, ClientEnded | NodeDown | TimedOut) {
             sentences.push(error);
             continue;
         }

@@ -125,7 +125,7 @@ pub struct Remarks {
 #[derive(Clone, Default, Debug)]
 pub struct ClientRemarks {
     /// The errors that clients got, each with the index of its operation in the history.
-    pub errors: Vec<(usize, String)>,
+    pub errors: Vec<(usize, ClientError)>,
     /// The errors that have secrets, by the index of their operation. Their masks have digests, for the name of a failure.
     pub error_messages: std::collections::BTreeMap<usize, String>,
     /// The answers that a client gave and that could not be read, each with the index of its operation in the
@@ -307,8 +307,41 @@ impl OwnChecks {
     }
 }
 
-/// The start of the error of an operation that its client has not sent.
-pub const NOT_SENT: &str = "not sent";
+/// Why an operation of a client did not succeed.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ClientError {
+    /// Its origin.
+    pub kind: ClientErrorKind,
+    /// Its description for reports.
+    pub text: String,
+}
+
+/// The origin of a [`ClientError`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ClientErrorKind {
+    /// The operation needs an earlier answer that its client does not have.
+    NotSent,
+    /// A fault has ended the node.
+    NodeDown,
+    /// The client command has ended without an answer.
+    ClientEnded,
+    /// No answer came within the client's timeout.
+    TimedOut,
+    /// Any other error. Its text can be in the words of a server or a client command.
+    Other,
+}
+
+impl From<String> for ClientError {
+    fn from(text: String) -> ClientError {
+        ClientError { kind: ClientErrorKind::Other, text }
+    }
+}
+
+impl fmt::Display for ClientError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
 
 /// The label of the notes that name the changes which a power loss took.
 pub const UNSYNCED_LABEL: &str = "unsynced";

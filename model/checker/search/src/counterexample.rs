@@ -390,7 +390,7 @@ impl Tally {
             self.operations[kind] += 1;
         }
         for (_, error) in &trace.remarks.clients.errors {
-            self.add_error(error, 1);
+            self.add_error(&error.text, 1);
         }
         self.cases_with_lost_commits += u64::from(AnySpec::loses_commits(&trace.history));
     }

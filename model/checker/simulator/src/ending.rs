@@ -533,7 +533,7 @@ impl<N: Node> Ending<N> {
         });
         if !has_taken_write && self.attempts.iter().all(|it| all[*it].outcome == Outcome::Unknown) {
             let error = trace.remarks.clients.errors.iter().rfind(|(it, _)| Some(*it) == last);
-            let error = error.map_or("no answer", |(_, text)| text);
+            let error = error.map_or("no answer", |(_, error)| &error.text);
             self.findings.doubt = Some(format!(
                 "neither {op} nor any write of a client was acknowledged, so the clients may give up too early: {error}"
             ));

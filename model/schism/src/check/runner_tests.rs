@@ -95,7 +95,7 @@ fn time_out(run: &mut Run) {
         run.remarks
             .clients
             .errors
-            .push((index, if index == 1 { "reset" } else { "busy" }.to_owned()));
+            .push((index, if index == 1 { "reset" } else { "busy" }.to_owned().into()));
     }
 }
 

@@ -23,7 +23,6 @@ use schism::spec::workload::{Access, Op, Ret};
 use schism_base::text::without_mark;
 use schism_linux_kernel::START_VARIABLE;
 use schism_recording::behaviour::Account;
-use schism_recording::trace::NOT_SENT;
 use schism_target_file::template::Template;
 use serde_json::{Value, json};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -239,8 +238,8 @@ pub(in crate::processes) fn request_of(op: &ClientOp) -> Result<Value> {
         ClientOp::Stream(op) => Ok(super::consumer::to_json(op)),
         ClientOp::Own(request) if request.is_object() => Ok(request.clone()),
         ClientOp::Own(other) => Err(RequestError::Denied(format!("`{other}` is no JSON object"))),
-        ClientOp::Incomplete(placeholder) => Err(RequestError::Refused(format!(
-            "{NOT_SENT}: the client has no answer for {placeholder}"
+        ClientOp::Incomplete(placeholder) => Err(RequestError::NotSent(format!(
+            "not sent: the client has no answer for {placeholder}"
         ))),
     }
 }

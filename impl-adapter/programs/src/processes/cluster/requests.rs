@@ -9,8 +9,7 @@ use schism::spec::workload::{Op, Ret};
 use schism::{ClientId, NodeId, Spec, Time};
 use schism_real_time::runner::backend::Backend;
 use schism_real_time::runner::state::Clause;
-use schism_recording::behaviour::Account;
-use schism_recording::trace::EventKind;
+use schism_recording::trace::{ClientError, ClientErrorKind, EventKind};
 use schism_search::any_node::{AnyNode, AnyOp, AnyRet, AnySpec};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -72,13 +71,9 @@ where
             let operation = self.record_request(step, client, node, &op);
             let now = self.state.now();
             self.state.recorder.complete_operation(operation, Outcome::Refused, None, now);
-            self.state
-                .recorder
-                .trace
-                .remarks
-                .clients
-                .errors
-                .push((operation, Account::NODE_DOWN.to_owned()));
+            let text = "the node was down".to_owned();
+            let error = ClientError { kind: ClientErrorKind::NodeDown, text };
+            self.state.recorder.trace.remarks.clients.errors.push((operation, error));
             return operation;
         }
         let key = self.session_key(client, node);
@@ -181,7 +176,7 @@ where
         if let Some(Problem::Unreadable(text)) = &problem {
             remarks.clients.unreadable_answers.push((operation, text.clone()));
         }
-        remarks.clients.errors.extend(problem.map(|problem| (operation, problem.to_string())));
+        remarks.clients.errors.extend(problem.map(|problem| (operation, problem.into())));
         if let Some(value) = unwritten {
             let text = format!("{node} answered {op} with `{value}`, which nobody wrote.");
             self.state.fail(&UNWRITTEN_VALUE, vec![node], text).operations.push(operation);

@@ -351,7 +351,7 @@ where
                     }
                     _ => format!("{sent} at {node}: {problem}"),
                 };
-                if matches!(problem, Problem::Error(_) | Problem::Migrating(_)) {
+                if !problem.suggests_mistake() {
                     mistaken_since = None;
                 } else if mistaken_since.get_or_insert_with(Instant::now).elapsed() >= MISTAKE_MAX {
                     return Err(Error::other(format!("{what}: {why}")));

@@ -11,8 +11,8 @@ use crate::processes::action_state::ActionState;
 use crate::processes::command_result::is_cut_short;
 use crate::processes::links::NetworkKind;
 use crate::processes::operator_protocol::{
-    Answer, CompleteBackup, Findings, Notice, Order, Request, Stage, Start, Status, ToOperator,
-    decode, output_mark,
+    Answer, CompleteBackup, Findings, Notice, OperationError, Order, Request, Stage, Start, Status,
+    ToOperator, decode, output_mark,
 };
 use crate::processes::program::with_path;
 use crate::processes::shell::Shell;
@@ -557,7 +557,7 @@ impl SimulatedCluster {
                 operation,
                 node: trace.history.operations[operation].node.map_or(1, |node| node.0),
                 outcome: Answer::new(outcome, answer.take()),
-                error: error.map(|(_, text)| text.clone()),
+                error: error.map(|(_, error)| OperationError(error.clone())),
             }
             .send();
             false

@@ -25,8 +25,8 @@ use crate::printable;
 use crate::processes::action_state::{ActionState, admit_action};
 use crate::processes::cluster::restarts::Restarts;
 use crate::processes::operator_protocol::{
-    Answer, Findings, Notice, Order, Printed, Request, Stage, Start, ToOperator, Transfer, decode,
-    encode,
+    Answer, Findings, Notice, OperationError, Order, Printed, Request, Stage, Start, ToOperator,
+    Transfer, decode, encode,
 };
 use backups::Restored;
 use schism::history::{Moment, Operation};
@@ -567,8 +567,10 @@ impl SystemHarness {
             Notice::Completed { operation, node, outcome, error, exchanges } => {
                 self.state.borrow_mut().orders.open_requests -= 1;
                 let remarks = &mut run.extend_trace().0.remarks;
-                let error = error.map(|error| (operation, self.with_real_paths(error)));
-                remarks.clients.errors.extend(error);
+                if let Some(OperationError(mut error)) = error {
+                    error.text = self.with_real_paths(error.text);
+                    remarks.clients.errors.push((operation, error));
+                }
                 if self.options.is_shown {
                     add_exchanges(remarks, operation, exchanges);
                 }

@@ -61,7 +61,7 @@ pub(crate) fn quoted_exchanges<N: Node>(context: &FailureContext<'_, N>) -> Vec<
 
 fn error_of<'a, N: Node>(context: &FailureContext<'a, N>, place: usize) -> Option<&'a str> {
     let mut errors = context.trace.remarks.clients.errors.iter();
-    errors.rfind(|(of, _)| *of == place).map(|(_, error)| error.as_str())
+    errors.rfind(|(of, _)| *of == place).map(|(_, error)| error.text.as_str())
 }
 
 /// The operations that the failure names. If the nodes no longer serve, also the last ones with different

@@ -17,7 +17,7 @@ use schism_history::history::{Moment, Outcome};
 use schism_history::id::NodeId;
 use schism_history::spec::Spec;
 use schism_history::time::Time;
-use schism_recording::trace::{End, EventKind, NOT_SENT, Panic};
+use schism_recording::trace::{ClientError, ClientErrorKind, End, EventKind, Panic};
 use schism_reference::fact::{Entry, Fact, FactRecord, MemberFact, MemberStatus};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -210,8 +210,9 @@ fn answer_texts<N: Node>(context: &FailureContext<'_, N>, place: usize) -> (Stri
     let client = operation.request.client;
     let text = describe::describe_outcome(operation);
     let reads = if N::Spec::is_read(&operation.op) { "reads " } else { "" };
-    let is_unsent =
-        |(other, error): &(usize, String)| *other == place && error.starts_with(NOT_SENT);
+    let is_unsent = |(other, error): &(usize, ClientError)| {
+        *other == place && error.kind == ClientErrorKind::NotSent
+    };
     // A tick says that the answer is right. Of the operations at fault, only an earlier acknowledgement is.
     let is_doubted = context.is_accused(place)
         && (!reads.is_empty()
@@ -224,7 +225,7 @@ fn answer_texts<N: Node>(context: &FailureContext<'_, N>, place: usize) -> (Stri
         }
         Outcome::Ok(_) => (format!("{client} ✓ {reads}{text}"), format!("answers {text}")),
         Outcome::Refused if context.trace.remarks.clients.errors.iter().any(is_unsent) => {
-            (format!("{client} ✗ {NOT_SENT}"), NOT_SENT.to_owned())
+            (format!("{client} ✗ not sent"), "not sent".to_owned())
         }
         Outcome::Refused if context.reached_down_node(place) => {
             (format!("{client} ✗ refused"), "is down: refused".to_owned())

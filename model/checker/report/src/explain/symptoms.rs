@@ -185,9 +185,9 @@ fn last_errors<'a, N: Node>(
     age_max: Duration,
 ) -> BTreeMap<NodeId, &'a str> {
     let errors = observation.remarks.into_iter().flat_map(|remarks| &remarks.clients.errors);
-    let recent = errors.filter_map(|(index, text)| {
+    let recent = errors.filter_map(|(index, error)| {
         let operation = observation.history.operations.get(*index)?;
-        let text = observation.remarks?.clients.error_messages.get(index).unwrap_or(text);
+        let text = observation.remarks?.clients.error_messages.get(index).unwrap_or(&error.text);
         let age = observation.ended.time.since(operation.completed.time);
         (age <= age_max).then_some((operation.node?, text.as_str()))
     });

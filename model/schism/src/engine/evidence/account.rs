@@ -19,7 +19,7 @@ use schism_properties::judge::membership::unprovable_clauses;
 use schism_recording::account::BASE_RUNS;
 use schism_recording::behaviour::{Account, Entry, Topic, UndecidedCase};
 use schism_recording::observation::observe;
-use schism_recording::trace::{NOT_SENT, StepRecord, Trace};
+use schism_recording::trace::{ClientErrorKind, StepRecord, Trace};
 use schism_reference::fact::{Fact, FactRecord, are_exact};
 use schism_reference::internal::Needs;
 use schism_reference::{Clause, SkippedClauses, membership};
@@ -69,18 +69,17 @@ pub(crate) fn count_run(trace: &Trace<AnyNode>, account: &mut Account) {
         .for_each(|name| account.add(Topic::Restart, name, &Entry::once(true)));
     for (index, error) in &remarks.clients.errors {
         let is_of_client = trace.history.operations.get(*index).is_some_and(|it| !it.is_probe());
-        let was_sent = error != Account::NODE_DOWN && !error.starts_with(NOT_SENT);
-        if is_of_client && was_sent || error.starts_with(Account::CLIENT_ENDED) {
-            account.add_error(error);
+        let was_sent = !matches!(error.kind, ClientErrorKind::NodeDown | ClientErrorKind::NotSent);
+        if is_of_client && was_sent || error.kind == ClientErrorKind::ClientEnded {
+            account.add_error(&error.text);
         }
     }
     let mut buffer = String::new();
     let mut kinds = account.of(Topic::Operation).count();
     for (index, operation) in trace.history.operations.iter().enumerate() {
-        let find = |texts: &[(usize, String)]| {
-            texts.iter().find(|(other, _)| *other == index).map(|(_, text)| text.clone())
-        };
-        let counts = match (&operation.outcome, find(&remarks.clients.unreadable_answers)) {
+        let error = || remarks.clients.errors.iter().find(|it| it.0 == index).map(|it| &it.1);
+        let unreadable = remarks.clients.unreadable_answers.iter().find(|it| it.0 == index);
+        let counts = match (&operation.outcome, unreadable.map(|(_, text)| text.clone())) {
             // A lock that never has a holder shows nothing.
             (Outcome::Ok(answer), _)
                 if kind_of(&operation.op, &mut buffer) == "acquire"
@@ -93,13 +92,13 @@ pub(crate) fn count_run(trace: &Trace<AnyNode>, account: &mut Account) {
             _ if operation.is_probe() => continue,
             // An operation that always lacks its earlier answer is a mistake in the target file.
             (Outcome::Refused, _) => {
-                match find(&remarks.clients.errors).filter(|it| it.starts_with(NOT_SENT)) {
+                match error().filter(|it| it.kind == ClientErrorKind::NotSent) {
                     None => Entry { skipped: 1, ..Entry::once(false) },
-                    note => Entry { note, ..Entry::once(false) },
+                    Some(error) => Entry { note: Some(error.text.clone()), ..Entry::once(false) },
                 }
             }
             (Outcome::Unknown, _) => {
-                Entry { note: find(&remarks.clients.errors), ..Entry::once(false) }
+                Entry { note: error().map(|it| it.text.clone()), ..Entry::once(false) }
             }
         };
         let mut kind = kind_of(&operation.op, &mut buffer);
