@@ -7,7 +7,6 @@ use clap::builder::styling::{AnsiColor, Style};
 use indicatif::{ProgressDrawTarget, ProgressState, ProgressStyle};
 use schism::check::CheckVerdict;
 use schism::error::Error;
-use schism::internal::FAILED_SET_UP;
 use schism_core::campaign::{ReplayRuns, StopFlag};
 use schism_report::explain::{Report, format_number};
 use std::cell::Cell;
@@ -127,7 +126,7 @@ impl CliError {
 
 impl From<Error> for CliError {
     fn from(error: Error) -> CliError {
-        CliError::new(error.to_string())
+        CliError::new(error.to_string()).with_topic(error.is_in_set_up().then_some("target-files"))
     }
 }
 
@@ -218,8 +217,7 @@ impl<'a, 's> Console<'a, 's> {
     pub(crate) fn print_error(&mut self, error: &CliError) -> Exit {
         // Ignore write errors: stderr may be closed, and the exit code reports the failure too.
         let _ = write_text(self.streams.err, &format!("error: {}", error.text), &mut false);
-        let of_set_up = error.text.contains(FAILED_SET_UP).then_some("target-files");
-        self.topic = error.topic.or(of_set_up).or(self.topic);
+        self.topic = error.topic.or(self.topic);
         Exit::Misuse
     }
 

@@ -235,7 +235,8 @@ fn find_moment(
         }
         // The nodes have not begun their steps.
         RunVerdict::Unknown(reason) if trace.steps.iter().all(|it| it.ran_at.is_none()) => {
-            return Err(CliError::new(reason));
+            let is_in_set_up = trace.remarks.failed_set_up.is_some();
+            return Err(schism::Error::new(reason).in_set_up(is_in_set_up).into());
         }
         RunVerdict::Unknown(reason) => (end, format!("the run has no verdict: {reason}")),
     };

@@ -8,19 +8,34 @@ use std::fmt;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Error {
     text: String,
+    is_in_set_up: bool,
 }
 
 impl Error {
     /// Creates an error with this text.
     #[must_use]
     pub fn new(text: impl Into<String>) -> Error {
-        Error { text: text.into() }
+        Error { text: text.into(), is_in_set_up: false }
     }
 
     /// Puts the place of the error, such as a file or a variable, in front of its text.
     #[must_use]
     pub fn with_context(self, place: impl fmt::Display) -> Error {
-        Error { text: format!("{place}: {}", self.text) }
+        Error { text: format!("{place}: {}", self.text), ..self }
+    }
+}
+
+#[doc(hidden)]
+impl Error {
+    /// Records whether programs did not form a cluster.
+    #[must_use]
+    pub fn in_set_up(self, is_in_set_up: bool) -> Error {
+        Error { is_in_set_up, ..self }
+    }
+
+    #[must_use]
+    pub const fn is_in_set_up(&self) -> bool {
+        self.is_in_set_up
     }
 }
 

@@ -13,7 +13,6 @@ pub use crate::engine::saved::confirm::{Confirmation, NeighbourStats};
 pub use crate::engine::saved::shrink_saved::{SavedShrinkResult, ScheduleSize};
 pub use crate::engine::settings::{Settings, Thoroughness, env_var};
 pub use crate::engine::subject::both_times::{Diagnosis, TimeRequest, TrialLimit};
-pub use crate::engine::subject::both_times::{FAILED_SET_UP, REFUSED_SET_UP};
 pub use crate::engine::subject::capabilities::{Capabilities, FaultSupport};
 pub use crate::engine::subject::clock::Stopwatch;
 pub use crate::engine::subject::coverage_model::CoverageModel;

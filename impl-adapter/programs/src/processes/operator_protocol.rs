@@ -14,6 +14,7 @@ use schism_recording::scrape::Scrape;
 use schism_recording::trace::{ClientError, ClientErrorKind, DataDigest, End, Trace};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::time::Duration;
+use std::{fmt, io};
 
 pub(in crate::processes) fn encode(message: &impl Serialize) -> Vec<u8> {
     postcard::to_vec(message).expect("messages are plain data")
@@ -182,6 +183,29 @@ pub(in crate::processes) enum Transfer {
     Import,
 }
 
+/// Why the operator has given up.
+#[derive(Debug, Serialize, Deserialize)]
+pub(in crate::processes) struct OperatorError {
+    pub text: String,
+    /// Whether the nodes kept refusing a request of the set-up.
+    pub is_refusal: bool,
+}
+
+impl From<io::Error> for OperatorError {
+    fn from(error: io::Error) -> OperatorError {
+        let other = |error: io::Error| OperatorError { text: error.to_string(), is_refusal: false };
+        error.downcast().unwrap_or_else(other)
+    }
+}
+
+impl fmt::Display for OperatorError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+impl std::error::Error for OperatorError {}
+
 /// A [`ClientError`] in a message. The crate of that type does not depend on serde.
 #[derive(Serialize, Deserialize)]
 pub(in crate::processes) struct OperationError(#[serde(with = "ErrorFields")] pub ClientError);
@@ -285,7 +309,7 @@ pub(in crate::processes) enum Notice {
     Start(u32),
     Note(Option<u32>, String),
     /// The run is over, or it cannot go on for this reason.
-    Finished(Result<Box<Findings>, String>),
+    Finished(Result<Box<Findings>, OperatorError>),
 }
 
 impl Notice {

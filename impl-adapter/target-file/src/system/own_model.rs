@@ -5,8 +5,7 @@ use super::{ClientKind, Promise, RoleKeys, SystemKeys, Topology, invalid, time_l
 use crate::own_operations::Patterns;
 use crate::template::Template;
 use schism::Error;
-use schism::internal::FAILED_SET_UP;
-use schism_recording::trace::{End, Trace};
+use schism_recording::trace::{End, FailedSetUp, Trace};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -110,10 +109,10 @@ impl Topology {
             && let Some((index, error)) = trace.remarks.clients.errors.last()
         {
             let op = &trace.history.operations[*index].op;
-            let reason =
-                format!("{FAILED_SET_UP}before any fault, no write succeeded: {op}: {error}");
-            trace.remarks.has_failed_set_up = true;
-            trace.end = End::Unreliable { reason };
+            let cause = format!("before any fault, no write succeeded: {op}: {error}");
+            let failed = FailedSetUp { cause, is_refused: false };
+            trace.end = failed.to_end();
+            trace.remarks.failed_set_up = Some(failed);
         }
     }
 

@@ -67,8 +67,8 @@ fn hide_in_event(kind: &mut EventKind, secrets: &Secrets) {
 fn hide_in_remarks(remarks: &mut Remarks, secrets: &Secrets) {
     #[rustfmt::skip]
     let Remarks {
-        doubts, violation, notes, warnings, logs, unsettled, programs, own_checks, account,
-        fact_lines: _, groups: _, stalls: _, link_latency: _, failing_header: _, has_failed_set_up: _, feedback: _,
+        doubts, violation, notes, warnings, logs, unsettled, programs, own_checks, account, failed_set_up,
+        fact_lines: _, groups: _, stalls: _, link_latency: _, failing_header: _, feedback: _,
         clients: ClientRemarks {
             errors, error_messages, unreadable_answers, exchanges, evidence_without_faults: _, flushes: _,
         },
@@ -101,6 +101,7 @@ fn hide_in_remarks(remarks: &mut Remarks, secrets: &Secrets) {
     quotes.extend(unreadable_answers.iter_mut().map(|(_, text)| text));
     sentences
         .extend(doubts.iter_mut().chain(slowed_computation).chain(unsettled).chain(check_error));
+    sentences.extend(failed_set_up.iter_mut().map(|it| &mut it.cause));
     sentences.extend(notes.iter_mut().map(|(_, text)| text));
     sentences.extend(waiting_threads.iter_mut().map(|(_, text)| text));
     sentences.extend(availability_notes.iter_mut().map(|(_, text)| text));

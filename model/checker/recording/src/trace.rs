@@ -83,8 +83,8 @@ pub struct Trace<N: Node> {
 #[derive(Clone, Default, Debug)]
 #[non_exhaustive]
 pub struct Remarks {
-    /// Whether the run is unreliable because its programs did not form a cluster.
-    pub has_failed_set_up: bool,
+    /// Set if the run is unreliable because its programs did not form a cluster.
+    pub failed_set_up: Option<FailedSetUp>,
     /// Reasons why the run cannot count as a pass. A failure still counts.
     pub doubts: Vec<String>,
     /// A failure that the runner saw itself, such as an exit that no step caused.
@@ -119,6 +119,23 @@ pub struct Remarks {
     pub ending: EndingRemarks,
     pub symptoms: Symptoms,
     pub feedback: SearchRemarks,
+}
+
+/// Why programs did not form a cluster.
+#[derive(Clone, Debug)]
+pub struct FailedSetUp {
+    /// The error, with the last output of the programs.
+    pub cause: String,
+    /// Whether the programs ran, and kept refusing a request. Real processes would only repeat their answers.
+    pub is_refused: bool,
+}
+
+impl FailedSetUp {
+    /// The end of its run.
+    #[must_use]
+    pub fn to_end(&self) -> End {
+        End::Unreliable { reason: format!("the set-up failed: {}", self.cause) }
+    }
 }
 
 /// The records of the clients of programs, beside the history.

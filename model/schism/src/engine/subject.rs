@@ -491,7 +491,7 @@ impl<N: Node> Subject<N> {
         if self.policy().is_external
             && let End::Unreliable { reason } = &trace.end
         {
-            return Err(Error::new(reason.clone()));
+            return Err(Error::new(reason).in_set_up(trace.remarks.failed_set_up.is_some()));
         }
         self.measure_replication_delay(&trace.history);
         self.baseline.fails_quietly = self.policy().is_external

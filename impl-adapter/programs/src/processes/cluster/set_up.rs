@@ -4,12 +4,11 @@
 use super::{Change, FIRST_OWN_KEY, Hosts, ProcessCluster, READY_POLL, listens};
 use crate::processes::client::{Connection, Problem, Reply};
 use crate::processes::command_result::is_cut_short;
-use crate::processes::operator_protocol::Place;
+use crate::processes::operator_protocol::{OperatorError, Place};
 use crate::processes::system::{QUIET_WAIT, Role};
 use crate::processes::workload::{ClientOp, own_requests};
 use schism::NodeId;
 use schism::history::Outcome;
-use schism::internal::REFUSED_SET_UP;
 use schism::spec::kv::{Get, PutGet};
 use schism::spec::workload::Op;
 use schism_base::kernel_version::KernelBehaviour;
@@ -218,12 +217,22 @@ where
 
     /// Pauses before the next attempt of a stage, or gives up with these words.
     async fn retry(&mut self, began: Instant, node: NodeId, what: &str, why: &str) -> Result<()> {
+        self.retry_request(began, node, (what, why), false).await
+    }
+
+    /// Like [`Self::retry`]. The error says whether the nodes kept refusing the request.
+    async fn retry_request(
+        &mut self,
+        began: Instant,
+        node: NodeId,
+        (what, why): (&str, &str),
+        is_refusal: bool,
+    ) -> Result<()> {
         let limit = self.system.times.start_timeout;
         if began.elapsed() >= limit {
             let output = self.hosts.last_output(node);
-            return Err(Error::other(format!(
-                "{what} within {limit:?} (`start-timeout`): {why}. {output}"
-            )));
+            let text = format!("{what} within {limit:?} (`start-timeout`): {why}. {output}");
+            return Err(Error::other(OperatorError { text, is_refusal }));
         }
         self.report_wait(began, node, &format!("{what} so far: {why}"));
         run_for(self, READY_POLL).await
@@ -356,15 +365,17 @@ where
                 } else if mistaken_since.get_or_insert_with(Instant::now).elapsed() >= MISTAKE_MAX {
                     return Err(Error::other(format!("{what}: {why}")));
                 }
+                let mut is_refusal = false;
                 if reply.outcome != Outcome::Refused || reply.connection.is_none() {
                     refused_since = None;
                 } else if refused_since.get_or_insert_with(Instant::now).elapsed()
                     >= self.system.times.start_timeout / 2
                 {
-                    why = format!("{why}. {REFUSED_SET_UP}; check `client` and `workload`");
+                    why += ". The nodes kept refusing that request; check `client` and `workload`";
+                    is_refusal = true;
                 }
                 turn += 1;
-                self.retry(began, node, &what, &why).await?;
+                self.retry_request(began, node, (&what, &why), is_refusal).await?;
                 self.back_off(began, EAGER_REQUESTS).await?;
             }
         }

@@ -213,11 +213,11 @@ pub(in crate::processes) fn main(workload: &'static ErasedWorkload) {
     runtime.expect("a simulated machine has all that a runtime needs").block_on(async {
         let mut cluster = match SimulatedCluster::connect(&start, workload) {
             Ok(cluster) => cluster,
-            Err(error) => return Notice::Finished(Err(error.to_string())).send(),
+            Err(error) => return Notice::Finished(Err(error.into())).send(),
         };
         let result = cluster.run().await;
         cluster.report();
-        Notice::Finished(result.map(Box::new).map_err(|error| error.to_string())).send();
+        Notice::Finished(result.map(Box::new).map_err(Into::into)).send();
         // The last test commands may need nodes that have to start again, and a node may keep dying.
         let goes_on = cluster.system.tests().is_some() || cluster.system.has_restarts();
         while goes_on && cluster.serve().await.is_ok() {}

@@ -590,7 +590,7 @@ impl SystemHarness {
             Notice::Kill(node) => self.kill_former_member(run, NodeId(node)),
             Notice::Start(node) => self.start_new_member(run, NodeId(node)),
             Notice::Finished(Ok(findings)) => self.handle_findings(run, *findings),
-            Notice::Finished(Err(reason)) => self.blame_programs(run, &reason),
+            Notice::Finished(Err(it)) => self.blame_programs(run, &it.text, it.is_refusal),
         }
     }
 

@@ -21,7 +21,7 @@ use schism_history::error::Error;
 use schism_history::seed::Seed;
 use schism_history::verdict::Failure;
 use schism_properties::judge::Property;
-use schism_recording::trace::{ASSERTION_PROPERTY, Digest, End, Recording, Trace};
+use schism_recording::trace::{ASSERTION_PROPERTY, Digest, End, FailedSetUp, Recording, Trace};
 use schism_reference::fact::are_exact;
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::saved_failure::conditions::{ProgramFile, comments};
@@ -57,13 +57,13 @@ pub(crate) struct RunnerChoice {
 /// The reason why programs cannot run in virtual time.
 struct Obstacle {
     error: Error,
-    /// Whether they did not form a cluster, for which the programs may be to blame.
-    is_in_set_up: bool,
+    /// Set if they did not form a cluster, for which the programs may be to blame.
+    set_up: Option<FailedSetUp>,
 }
 
 impl From<Error> for Obstacle {
     fn from(error: Error) -> Obstacle {
-        Obstacle { error, is_in_set_up: false }
+        Obstacle { error, set_up: None }
     }
 }
 
@@ -99,8 +99,8 @@ impl RunnerChoice {
         let obstacle = &found.error;
         match self.real.validate(&Nemesis::NONE) {
             Err(_) if self.preferred_time == Some(TimeKind::Virtual) => Err(obstacle.clone()),
-            Err(_) if found.is_in_set_up => Err(obstacle.clone()),
-            _ if found.is_in_set_up && obstacle.to_string().contains(REFUSED_SET_UP) => {
+            Err(_) if found.set_up.is_some() => Err(obstacle.clone()),
+            _ if found.set_up.as_ref().is_some_and(|it| it.is_refused) => {
                 Err(Error::new(format!("{obstacle}\n`--time real` tries real processes instead")))
             }
             Err(error) if error != *obstacle => {
@@ -289,8 +289,9 @@ impl Subject<AnyNode> {
         like: Option<&Schedule<AnyOp>>,
         settings: &Settings,
     ) -> Result<Option<String>, Error> {
-        let is_in_set_up = obstacle.as_ref().is_some_and(|it| it.is_in_set_up);
-        let reason = obstacle.map(|it| it.error.to_string());
+        let is_in_set_up = obstacle.as_ref().is_some_and(|it| it.set_up.is_some());
+        let reason =
+            obstacle.map(|it| it.set_up.map_or_else(|| it.error.to_string(), |it| it.cause));
         let summary = reason.as_deref().map(first_sentence);
         let may_fail = is_in_set_up || reason.is_some_and(|it| it.contains('\n'));
         if may_fail {
@@ -308,8 +309,7 @@ impl Subject<AnyNode> {
             return Err(Error::new(reason));
         }
         // Now only the simulation can be to blame.
-        let blame = |it: String| in_trial(it.replacen(FAILED_SET_UP, "", 1)).to_string();
-        Ok(summary.map(|it| if is_in_set_up { blame(it) } else { it }))
+        Ok(summary.map(|it| if is_in_set_up { in_trial(it).to_string() } else { it }))
     }
 
     /// A schedule without steps, for a cluster like that of another schedule.
@@ -380,8 +380,9 @@ impl Subject<AnyNode> {
             (first, verdict) = sharing.run_and_judge(&quiet);
         }
         let doubt = match (verdict, &first.end) {
-            (_, End::Unreliable { reason }) if first.remarks.has_failed_set_up => {
-                return Err(Obstacle { error: Error::new(reason), is_in_set_up: true });
+            (_, End::Unreliable { reason }) if first.remarks.failed_set_up.is_some() => {
+                let set_up = first.remarks.failed_set_up;
+                return Err(Obstacle { error: Error::new(reason), set_up });
             }
             (_, End::Unreliable { reason }) => return Err(in_trial(reason.clone()).into()),
             (RunVerdict::Broken(found), _) if is_hidden_in_real_time(&found.failure, &first) => {
@@ -515,11 +516,6 @@ impl Subject<AnyNode> {
 
 /// The simulated kernel gives each node an address in one network of this size.
 const NODES_MAX: u32 = 250;
-
-/// The start of the reason why a run has no verdict, if its programs did not form a cluster.
-pub const FAILED_SET_UP: &str = "the set-up failed: ";
-/// A sentence in that reason, if the programs ran and answered. Real processes would only repeat their answers.
-pub const REFUSED_SET_UP: &str = "The nodes kept refusing that request";
 
 /// The first line of a reason, and the second one if the first announces it.
 fn first_sentence(reason: &str) -> String {

@@ -7,15 +7,19 @@ use crate::processes::diagnosis::explain_failed_set_up;
 use crate::processes::exit::describe_output;
 use crate::processes::operator_protocol::output_mark;
 use crate::processes::system::QUIET_WAIT;
-use schism::internal::FAILED_SET_UP;
 use schism::internal::Stopwatch;
 use schism::{Node, NodeId};
 use schism_core::warning::SurveyScope;
-use schism_recording::trace::End;
+use schism_recording::trace::{End, FailedSetUp};
 
 impl SystemHarness {
     /// Ends the run without a verdict.
     pub(super) fn give_up(&self, run: &mut ServerRun<'_, '_>, reason: &str) {
+        run.end(End::Unreliable { reason: self.complete_reason(reason) });
+    }
+
+    /// Adds the output of the nodes and advice to the reason why a run has no verdict.
+    fn complete_reason(&self, reason: &str) -> String {
         let mut reason = reason.to_owned();
         for node in self.nodes() {
             reason = reason.replace(&output_mark(node), &self.last_output(node));
@@ -25,19 +29,28 @@ impl SystemHarness {
             self.state.borrow().progress == Progress::Forming && self.restored.is_none();
         let kept = is_forming.then(|| self.keep_logs(&reason).ok()).flatten();
         let reason = kept.unwrap_or_else(|| self.system.system.with_advice(reason));
-        run.end(End::Unreliable { reason: printable(&reason) });
+        printable(&reason)
     }
 
     /// Like [`SystemHarness::give_up`], if the programs are to blame and not the simulation.
-    pub(super) fn blame_programs(&self, run: &mut ServerRun<'_, '_>, reason: &str) {
-        let is_set_up = self.state.borrow().progress < Progress::Begun && self.restored.is_none();
-        run.extend_trace().0.remarks.has_failed_set_up |= is_set_up;
-        let prefix = if is_set_up { FAILED_SET_UP } else { "" };
-        let busy = self.nodes().filter(|_| is_set_up).find_map(|node| {
+    /// See [`FailedSetUp`] for `is_refused`.
+    pub(super) fn blame_programs(
+        &self,
+        run: &mut ServerRun<'_, '_>,
+        reason: &str,
+        is_refused: bool,
+    ) {
+        if self.state.borrow().progress >= Progress::Begun || self.restored.is_some() {
+            return self.give_up(run, reason);
+        }
+        let busy = self.nodes().find_map(|node| {
             let survey = run.node_mut(node)?.machine.survey(SurveyScope::Warnings)?;
             crate::slow_trials::describe_busy_node(&self.system.system.name_of(node), &survey)
         });
-        self.give_up(run, &format!("{prefix}{reason}{}", busy.unwrap_or_default()));
+        let cause = self.complete_reason(&format!("{reason}{}", busy.unwrap_or_default()));
+        let failed = FailedSetUp { cause, is_refused };
+        run.end(failed.to_end());
+        run.extend_trace().0.remarks.failed_set_up.get_or_insert(failed);
     }
 
     /// Saves the output of a cluster that has not formed, and adds its place to the reason.

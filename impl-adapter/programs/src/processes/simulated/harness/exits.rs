@@ -249,7 +249,7 @@ impl SystemHarness {
         let has_faults = self.state.borrow().known.faults > 0;
         match missed {
             Some(missed) if !has_faults => self.give_up(run, &format!("{missed} {text}")),
-            _ if exit.is_in_set_up => self.blame_programs(run, &text),
+            _ if exit.is_in_set_up => self.blame_programs(run, &text, false),
             Some(missed) => return Some(format!("{text}\n{missed}")),
             None => return Some(text),
         }
