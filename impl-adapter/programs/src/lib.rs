@@ -39,7 +39,7 @@ pub fn declared_faults() -> [(&'static str, Capabilities); 4] {
 
 const DIAGNOSIS: schism::internal::Diagnosis = schism::internal::Diagnosis {
     find_difference: schism_linux_kernel::find_difference,
-    exhausts_computer: schism_linux_kernel::exhausts_computer,
+    count_exhaustions: schism_linux_kernel::count_exhaustions,
     with_cold_starts: schism_linux_kernel::with_cold_starts,
     watch_trial: slow_trials::watch_trial,
 };

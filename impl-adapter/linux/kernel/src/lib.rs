@@ -28,8 +28,8 @@ pub use code::{
 };
 pub use debug_options::DebugOptions;
 pub use linux::{
-    IS_SUPPORTED, Machine, Probes, ProgramCode, Recording, adopt_used_files, describe_used_files,
-    find_difference, guest, setup_files, used_files, with_cold_starts,
+    IS_SUPPORTED, Machine, Probes, ProgramCode, Recording, adopt_used_files, count_exhaustions,
+    describe_used_files, find_difference, guest, setup_files, used_files, with_cold_starts,
 };
 
 pub use packet::{Header, Packet, SegmentKind};
@@ -38,7 +38,7 @@ pub use protocol::{
     Boot, BootNetwork, Circumstances, Clocks, Command, Conditions, DiskFaults, Ending, EndlessLoop,
     ErrorExit, Feature, FileEffect, FileView, Hits, Input, Job, JobExit, JobId, JobKind, Limits,
     Nanoseconds, Output, OutputKind, PastLives, ProcessRole, SnapshotUse, StandardStreams, Step,
-    Stream, Usage, exhausts_computer,
+    Stream, Usage,
 };
 pub use stack::{Crash, Frame, Stack, crash_signal_name, describe_frames, own_functions};
 pub use survivors::Survivors;

@@ -18,7 +18,7 @@ pub use debug::recording::Recording;
 pub(crate) use diagnosis::symbols::name_calls;
 pub use host::guest;
 pub use host::lives::with_cold_starts;
-pub use host::machine::Machine;
+pub use host::machine::{Machine, count_exhaustions};
 pub use host::used_files::{adopt_used_files, describe_used_files, setup_files, used_files};
 
 use crate::{Boot, Clocks, Ending, EndlessLoop, Input, Nanoseconds, Output, Step, Stream};

@@ -218,21 +218,6 @@ pub struct Limits {
 
 /// The size of the machine's memory, as programs are told.
 pub(crate) const MEMORY_SIZE: u64 = 8 << 30;
-// The words by which [`exhausts_computer`] knows a reason.
-pub(crate) const OUT_OF_MEMORY: &str = "out of memory";
-pub(crate) const TOO_MANY_PROCESSES: &str = "processes or threads at a time";
-
-/// Whether a text holds the kernel's report of a program that takes memory or processes without end.
-#[must_use]
-pub fn exhausts_computer(text: &str) -> bool {
-    let phrases = [
-        &format!("{OUT_OF_MEMORY}: the machine has"),
-        &format!("computer is {OUT_OF_MEMORY}"),
-        TOO_MANY_PROCESSES,
-    ];
-    let text = text.split_whitespace().collect::<Vec<&str>>().join(" ");
-    phrases.iter().any(|phrase| text.contains(phrase))
-}
 
 /// A loop without calls in which a thread has reached [`Limits::computing`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -436,6 +421,16 @@ pub enum Output {
     Volume(Box<crate::VolumeChange>),
     /// The state for the next life.
     Survivors(Box<Survivors>),
+    /// With [`Boot::logs_calls`]: a system call. Callers of a machine get it as an [`Output::Log`].
+    Call {
+        /// The time and the thread.
+        origin: String,
+        /// Its name, its arguments and its result.
+        text: String,
+    },
+    /// A program takes memory or processes without end. Callers of a machine see it only in
+    /// [`count_exhaustions`](crate::count_exhaustions).
+    Exhaustion,
 }
 
 /// The faults that the next calls on files meet. Each `u8` is the percentage of the data that is kept.

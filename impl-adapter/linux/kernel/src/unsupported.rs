@@ -150,6 +150,12 @@ pub fn find_difference(_: &dyn Fn()) -> Option<String> {
     None
 }
 
+/// Always 0.
+#[must_use]
+pub fn count_exhaustions() -> u64 {
+    0
+}
+
 /// Lists no files.
 #[must_use]
 pub fn used_files() -> Vec<(std::path::PathBuf, bool)> {

@@ -128,6 +128,7 @@ impl<N: Node> Check<N> {
             real,
             simulated: Arc::new(simulated),
             diagnosis: S::DIAGNOSIS,
+            earlier_exhaustions: (S::DIAGNOSIS.count_exhaustions)(),
             postponed: Mutex::default(),
             late_obstacle: OnceLock::new(),
             // A closure would be compiled even without a model.

@@ -111,10 +111,8 @@ impl Kernel {
         let arguments: Vec<String> = call.arguments[..4].iter().map(show).collect();
         let seconds = self.clocks.now as f64 / super::SECOND as f64;
         let name = name_of(call.number);
-        emit(Output::Log(format!(
-            "TRACE {seconds:.6} [{thread}] {name}({}) = {result}",
-            arguments.join(", ")
-        )));
+        let text = format!("{name}({}) = {result}", arguments.join(", "));
+        emit(Output::Call { origin: format!("{seconds:.6} [{thread}]"), text });
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{Run, compile, finish, shell};
 use schism_linux_kernel::{
-    Boot, Command, Ending, Limits, Machine, exhausts_computer, find_difference,
+    Boot, Command, Ending, Limits, Machine, count_exhaustions, find_difference,
 };
 use schism_linux_types::FOLDER;
 use std::cell::Cell;
@@ -116,10 +116,11 @@ fn a_thread_that_shares_the_trap_of_rdtsc_can_read_it_and_start_processes() {
 
 #[test]
 fn a_process_that_uses_up_the_memory_is_killed() {
+    let earlier = count_exhaustions();
     let [run] = simulate_part("grows", Limits { memory: 64 << 20, ..Limits::default() }, [1]);
     assert_eq!(run.lines, ["ERROR out of memory: the machine has 64 MiB, so `probe` is killed"]);
     assert_eq!(run.ending, Some(Ending::Signal(9)));
-    assert!(exhausts_computer(&run.lines[0]));
+    assert!(count_exhaustions() > earlier);
     let [run] = simulate_part("grows", Limits { memory: 160 << 20, ..Limits::default() }, [1]);
     assert_eq!(run.ending, Some(Ending::Status(0)));
 }

@@ -46,6 +46,8 @@ pub(crate) struct RunnerChoice {
     pub validate_simulated: Box<ValidateSchedule>,
     pub serving_nodes: Box<ServingNodes>,
     pub diagnosis: Diagnosis,
+    /// The result of [`Diagnosis::count_exhaustions`] before the first run of these programs.
+    pub earlier_exhaustions: u64,
     /// Linearizability with the types of the operations, if they have a specification.
     pub linearizable: Option<Arc<dyn Property<AnyNode>>>,
     /// The trial whose second run is postponed.
@@ -106,7 +108,7 @@ impl RunnerChoice {
             Err(error) if error != *obstacle => {
                 Err(Error::new(format!("{error}\nIt needs real time: {obstacle}")))
             }
-            _ if (self.diagnosis.exhausts_computer)(&obstacle.to_string()) => {
+            _ if (self.diagnosis.count_exhaustions)() > self.earlier_exhaustions => {
                 let context = "real processes could exhaust this computer, so none is started";
                 Err(obstacle.clone().with_context(context))
             }
@@ -120,8 +122,8 @@ impl RunnerChoice {
 pub struct Diagnosis {
     /// Calls a function twice, and describes the first difference between its machines.
     pub find_difference: fn(&dyn Fn()) -> Option<String>,
-    /// Whether the reason for an unknown verdict shows that real processes could exhaust the computer.
-    pub exhausts_computer: fn(&str) -> bool,
+    /// The number of times that a simulated program has done what would exhaust a real computer.
+    pub count_exhaustions: fn() -> u64,
     /// Calls a function whose runs form their clusters anew.
     pub with_cold_starts: fn(&mut dyn FnMut()),
     /// Calls a function, and reports on its slow runs. Returns an error if one has exceeded the limit.

@@ -13,8 +13,7 @@ use super::timers::ProcessTimers;
 use crate::linux::diagnosis::crashes::{CrashSignals, RecentOutput};
 use crate::linux::diagnosis::error_exits::ExitContext;
 use crate::linux::host::warm_starts::StartMode;
-use crate::linux::{CallResult, Interruption, Kernel, NEVER, Random, fail, unsupported};
-use crate::protocol::TOO_MANY_PROCESSES;
+use crate::linux::{CallResult, Interruption, Kernel, NEVER, Random, emit, fail, unsupported};
 use crate::{Ending, JobId, Nanoseconds, Output};
 use libc::{ECHILD, EINVAL, EPERM, ESRCH};
 use schism_base::invariant;
@@ -33,6 +32,11 @@ const LAST_ID_OF_ENGINE: Id = 6;
 /// Each process is a real one, so this protects the real machine.
 const PROCESSES_MAX: usize = 1024;
 const THREADS_MAX: usize = 16_384;
+
+fn too_many_processes<T>(limit: usize) -> CallResult<T> {
+    emit(Output::Exhaustion);
+    unsupported(format!("for more than {limit} processes or threads at a time"))
+}
 /// The number of hosts that are kept for later programs after their processes have ended.
 const UNUSED_HOSTS_MAX: usize = 3;
 
@@ -458,7 +462,7 @@ impl Kernel {
         } else if self.is_at_process_limit() {
             return fail(libc::EAGAIN);
         } else if self.threads.all.len() >= THREADS_MAX {
-            return unsupported(format!("for more than {THREADS_MAX} {TOO_MANY_PROCESSES}"));
+            return too_many_processes(THREADS_MAX);
         }
         let id = self.processes.new_id();
         let parent = self.threads.current();
@@ -507,7 +511,7 @@ impl Kernel {
 
     fn copy_process(&mut self, id: Id, flags: CloneFlags) -> CallResult {
         if self.processes.all.values().filter(|it| !it.has_ended()).count() >= PROCESSES_MAX {
-            return unsupported(format!("for more than {PROCESSES_MAX} {TOO_MANY_PROCESSES}"));
+            return too_many_processes(PROCESSES_MAX);
         }
         let host =
             if flags.has(CloneFlags::MEMORY) { self.runner.host() } else { self.fork_host()? };

@@ -37,16 +37,14 @@ pub(crate) fn add_step(machine: &str, step: &mut Step) {
     COMPARISON.with_borrow_mut(|comparison| {
         let Some(comparison) = comparison else { return };
         step.outputs.iter().for_each(|output| comparison.add(machine, step.now, output));
-        step.outputs.retain(|it| !matches!(it, Output::Log(line) if line.starts_with("TRACE ")));
+        step.outputs.retain(|it| !matches!(it, Output::Call { .. }));
     });
 }
 
 fn describe(output: &Output) -> String {
     let text = match output {
-        Output::Log(line) => match line.strip_prefix("TRACE ").and_then(|it| it.split_once("] ")) {
-            Some((_, call)) => format!("called `{call}"),
-            None => format!("printed `{line}"),
-        },
+        Output::Call { text, .. } => format!("called `{text}"),
+        Output::Log(line) => format!("printed `{line}"),
         Output::Printed(_, bytes) | Output::ToolPrinted(_, _, bytes) => {
             format!("printed `{}", bytes.escape_ascii())
         }

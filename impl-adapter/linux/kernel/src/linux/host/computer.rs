@@ -3,7 +3,6 @@
 mod cgroup;
 
 use crate::linux::{Kernel, emit};
-use crate::protocol::OUT_OF_MEMORY;
 use crate::{Ending, Output};
 use rustix::process::{Resource, getrlimit};
 use schism_linux_trap::{Errno, PAGE};
@@ -127,19 +126,20 @@ impl Kernel {
         if own > limit {
             let name = self.threads.current().name;
             let name = String::from_utf8_lossy(&name).replace('\0', "");
-            emit(Output::Log(format!("ERROR {OUT_OF_MEMORY}: {size}, so `{name}` is killed")));
+            emit(Output::Log(format!("ERROR out of memory: {size}, so `{name}` is killed")));
             self.report_lost_process(Ending::Signal(libc::SIGKILL));
             self.end_process(Ending::Signal(libc::SIGKILL));
         } else if all - own > limit / PARTS && all > limit {
             // Pages that processes share since a fork count more than once, so this is no verdict.
-            self.give_up(format!("may be {OUT_OF_MEMORY}: {size}, and its processes have more"));
+            self.give_up(format!("may be out of memory: {size}, and its processes have more"));
         } else if is_large(all)
             && available_memory().is_some_and(|left| left < RESERVE.min(memory_size() / PARTS))
         {
-            self.give_up(format!("uses {} MiB, and this computer is {OUT_OF_MEMORY}", all >> 20));
+            self.give_up(format!("uses {} MiB, and this computer is out of memory", all >> 20));
         } else {
             return Some(());
         }
+        emit(Output::Exhaustion);
         None
     }
 }

@@ -16,11 +16,33 @@ use crate::{Boot, Clocks, Command, Ending, Input, Nanoseconds, Output, Step};
 use schism_base::invariant;
 use schism_linux_types::Alias;
 use std::io::{self, ErrorKind};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// A longer record ends here. Its life is then not repeated to interrupt a loop.
 const RECORD_SIZE_MAX: usize = 512 << 20;
 /// The number of new loops for which one event repeats a life.
 const REPEATS_MAX: usize = 4;
+
+static EXHAUSTIONS: AtomicU64 = AtomicU64::new(0);
+
+/// The number of times that a program on any machine of this process has taken memory or processes without end.
+#[must_use]
+pub fn count_exhaustions() -> u64 {
+    EXHAUSTIONS.load(Ordering::Relaxed)
+}
+
+/// Handles the outputs that only this crate knows. Returns whether the caller of a machine gets the output.
+fn prepare_for_caller(output: &mut Output) -> bool {
+    match output {
+        Output::Call { origin, text } => *output = Output::Log(format!("TRACE {origin} {text}")),
+        Output::Exhaustion => {
+            EXHAUSTIONS.fetch_add(1, Ordering::Relaxed);
+            return false;
+        }
+        _ => {}
+    }
+    true
+}
 
 fn decode(step: &[u8]) -> io::Result<Step> {
     postcard::from_bytes(step).map_err(io::Error::other)
@@ -239,8 +261,10 @@ impl Machine {
             Step { now: clocks.now, outputs, ending: Some(Ending::GaveUp), ..Step::default() }
         });
         for output in &mut step.outputs {
-            if let Output::Log(text) | Output::Unsupported(text) | Output::RealFile(text, _) =
-                output
+            if let Output::Log(text)
+            | Output::Call { text, .. }
+            | Output::Unsupported(text)
+            | Output::RealFile(text, _) = output
             {
                 Alias::resolve_in(&self.aliases, text);
             } else if let Output::ErrorExit(exit) = output {
@@ -248,6 +272,7 @@ impl Machine {
             }
         }
         comparison::add_step(&self.name, &mut step);
+        step.outputs.retain_mut(prepare_for_caller);
         step
     }
 
