@@ -67,13 +67,17 @@ impl<N: Node<Message: Wire>, T: Transport> LiveCluster<N, T> {
         let nodes = self.live_nodes.len() as u32;
         // Without the node type, the built-in properties are not compiled again.
         let check = self.check.erase();
-        let trace = erase_trace(self.into_trace());
-        let ruling = match (check.judge(&trace, nodes, is_complete), &trace.remarks.unsettled) {
-            (RunVerdict::Unknown(reason), Some(stall)) if reason.ends_with(stall) => {
-                RunVerdict::Unknown(stall.clone())
+        let mut trace = erase_trace(self.into_trace());
+        let mut ruling = check.judge(&trace, nodes, is_complete);
+        if let RunVerdict::Unknown(reason) = &mut ruling
+            && let Some(stall) = trace.remarks.unsettled.take()
+        {
+            // The stall is the reason if the run would have failed without it.
+            if matches!(check.judge(&trace, nodes, is_complete), RunVerdict::Broken(_)) {
+                reason.clone_from(&stall);
             }
-            (ruling, _) => ruling,
-        };
+            trace.remarks.unsettled = Some(stall);
+        }
         (restore_trace(trace), ruling)
     }
 
