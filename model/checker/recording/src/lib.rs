@@ -6,6 +6,7 @@
 
 pub mod account;
 pub mod behaviour;
+mod client_remarks;
 pub mod configurations;
 pub mod fact_reader;
 pub mod fault_timeline;

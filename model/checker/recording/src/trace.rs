@@ -1,6 +1,7 @@
 //! The record of one run: what clients requested, what nodes reported, and how the run ended.
 //! Properties and reports are computed from it.
 
+pub use super::client_remarks::{ClientError, ClientErrorKind, ClientRemarks};
 pub use super::group_record::GroupRecord;
 pub use super::group_record::Groups;
 pub use super::stalls::Stalls;
@@ -136,23 +137,6 @@ impl FailedSetUp {
     pub fn to_end(&self) -> End {
         End::Unreliable { reason: format!("the set-up failed: {}", self.cause) }
     }
-}
-
-/// The records of the clients of programs, beside the history.
-#[derive(Clone, Default, Debug)]
-pub struct ClientRemarks {
-    /// The errors that clients got, each with the index of its operation in the history.
-    pub errors: Vec<(usize, ClientError)>,
-    /// The errors that have secrets, by the index of their operation. Their masks have digests, for the name of a failure.
-    pub error_messages: std::collections::BTreeMap<usize, String>,
-    /// The answers that a client gave and that could not be read, each with the index of its operation in the
-    /// history. The text quotes the answer and says what was expected. The outcome of such an operation is unknown.
-    pub unreadable_answers: Vec<(usize, String)>,
-    /// The requests of the clients of programs, each with the index of its operation in the history.
-    pub exchanges: Vec<(usize, Exchange)>,
-    /// The requests of another run, which had the same steps without their faults.
-    pub evidence_without_faults: schism_history::evidence::Evidence,
-    pub flushes: crate::flushes::FlushLog,
 }
 
 /// The runner's observations of the processes of the nodes.
@@ -321,42 +305,6 @@ impl OwnChecks {
         evidence.assertions += self.assertions;
         evidence.commands += self.commands;
         evidence.healthy_nodes += self.healthy_nodes;
-    }
-}
-
-/// Why an operation of a client did not succeed.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ClientError {
-    /// Its origin.
-    pub kind: ClientErrorKind,
-    /// Its description for reports.
-    pub text: String,
-}
-
-/// The origin of a [`ClientError`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum ClientErrorKind {
-    /// The operation needs an earlier answer that its client does not have.
-    NotSent,
-    /// A fault has ended the node.
-    NodeDown,
-    /// The client command has ended without an answer.
-    ClientEnded,
-    /// No answer came within the client's timeout.
-    TimedOut,
-    /// Any other error. Its text can be in the words of a server or a client command.
-    Other,
-}
-
-impl From<String> for ClientError {
-    fn from(text: String) -> ClientError {
-        ClientError { kind: ClientErrorKind::Other, text }
-    }
-}
-
-impl fmt::Display for ClientError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
     }
 }
 
