@@ -44,7 +44,7 @@ use schism_linux_node::{Arrival, arrival, packet};
 use schism_linux_types::Alias;
 use schism_recording::fact_reader::Leadership;
 use schism_recording::trace::ProgramRemarks;
-use schism_recording::trace::{End, Exchange, Remarks, Trace};
+use schism_recording::trace::{ClientError, End, Exchange, Remarks, Trace};
 use schism_search::any_node::{AnyOp, AnySpec};
 use schism_simulator::{Harness, MachineState, Operator, ProbeTest, Run, execute_with_harness};
 use schism_target_file::own_operations::Patterns;
@@ -567,10 +567,7 @@ impl SystemHarness {
             Notice::Completed { operation, node, outcome, error, exchanges } => {
                 self.state.borrow_mut().orders.open_requests -= 1;
                 let remarks = &mut run.extend_trace().0.remarks;
-                if let Some(OperationError(mut error)) = error {
-                    error.text = self.with_real_paths(error.text);
-                    remarks.clients.errors.push((operation, error));
-                }
+                remarks.clients.errors.extend(error.map(|it| (operation, self.client_error(it))));
                 if self.options.is_shown {
                     add_exchanges(remarks, operation, exchanges);
                 }
@@ -592,6 +589,10 @@ impl SystemHarness {
             Notice::Finished(Ok(findings)) => self.handle_findings(run, *findings),
             Notice::Finished(Err(it)) => self.blame_programs(run, &it.text, it.is_refusal),
         }
+    }
+
+    fn client_error(&self, OperationError(error): OperationError) -> ClientError {
+        ClientError { text: self.with_real_paths(error.text), ..error }
     }
 
     /// Records the answer to an operation, and ends the run if no later one can repair its history.
