@@ -29,7 +29,7 @@ const fn usual_mistake(clause: Clause) -> &'static str {
         Clause::LogsMatch => "`digest` differs between nodes, or a written entry is not reported",
         Clause::LeaderIsComplete => "`elected` precedes the node's last `appended`",
         Clause::CommitNeedsQuorum => {
-            "a follower reports `appended` after its reply, or `configured` is missing"
+            "a follower reports what it has stored after its reply, or the voters are not reported"
         }
         Clause::DurableEntriesStay => {
             "`appended` precedes its sync, or is repeated for an entry that the log already has"
@@ -51,6 +51,18 @@ const fn usual_mistake(clause: Clause) -> &'static str {
         Clause::QuorumsIntersect => "a joint configuration is left out, or lacks `outgoing`",
         Clause::TermsNeverFall => "`term` is not that of the leader which created the entry",
         Clause::MatchedIsStored => "a follower reports `appended` after its reply",
+        Clause::PromiseIsKept => {
+            "`accepted` follows a later `promised` of the same sync, or is reported for a learned value"
+        }
+        Clause::OneValueInAnEpoch => {
+            "`value` differs between nodes, or two leaders share an `epoch`"
+        }
+        Clause::ChosenValueStays => "`value` or `digest` depends on the epoch",
+        Clause::InSyncIsComplete => "`configured` lists all replicas, and not only those in sync",
+        Clause::OneOwner => "`released` is missing or late, or two resources lack their names",
+        Clause::NoOldToken => {
+            "`accepted` is reported for a rejected write, or two resources lack their names"
+        }
         Clause::SnapshotIsApplied => {
             "`digest` depends on the order of a hash map, or `snapshot` precedes its last `applied`"
         }

@@ -1,16 +1,15 @@
-//! The safety rules for replicated logs, and the description of a fact that breaks one.
+//! The safety rules of replication, and the description of a fact that breaks one.
 //!
-//! The rules are Raft's safety properties (Ongaro and Ousterhout 2014, figure 3) and the rules that
-//! these rest on. They hold for every protocol that replicates a log by terms and majorities.
-//! Nothing here is formatted, since almost no run has a refusal: `judge::replication` writes the
-//! sentences.
+//! Most rules hold for every protocol, and [`Protocol::has_clause`](crate::Protocol::has_clause) names
+//! the others. Nothing here is formatted, since almost no run has a refusal: `judge::replication`
+//! writes the sentences.
 
-use crate::fact::{Config, Entry, FactRecord};
+use crate::fact::{Config, Entry, FactRecord, NodeSet, Quorums};
 use schism_history::id::NodeId;
 use schism_history::time::Time;
 use schism_history::verdict::Failure;
 
-/// A safety rule for replicated logs.
+/// A safety rule of replication.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[non_exhaustive]
 pub enum Clause {
@@ -54,11 +53,23 @@ pub enum Clause {
     TermsNeverFall,
     /// A follower has stored each entry that its leader counts for it.
     MatchedIsStored,
+    /// A node accepts no value in an epoch below its promise.
+    PromiseIsKept,
+    /// Only one value is accepted for a slot in an epoch.
+    OneValueInAnEpoch,
+    /// Each later epoch proposes the value that was chosen for a slot.
+    ChosenValueStays,
+    /// Each in-sync replica has all committed entries.
+    InSyncIsComplete,
+    /// A lease has one owner at a time, and a token has one owner.
+    OneOwner,
+    /// A store accepts no write with an older fencing token than it has seen.
+    NoOldToken,
 }
 
 impl Clause {
     /// All clauses, in a fixed order: protocol models pack a clause as its position here.
-    pub const ALL: [Clause; 20] = [
+    pub const ALL: [Clause; 26] = [
         Clause::OneLeader,
         Clause::TermNeverGoesBack,
         Clause::VoteNeverChanges,
@@ -79,6 +90,12 @@ impl Clause {
         Clause::SnapshotIsApplied,
         Clause::TermsNeverFall,
         Clause::MatchedIsStored,
+        Clause::PromiseIsKept,
+        Clause::OneValueInAnEpoch,
+        Clause::ChosenValueStays,
+        Clause::InSyncIsComplete,
+        Clause::OneOwner,
+        Clause::NoOldToken,
     ];
 
     /// The short name that reports print, as in `reference: one leader in a term`.
@@ -151,12 +168,13 @@ impl Clause {
             ),
             Clause::CommitNeedsQuorum => (
                 "a commit needs a quorum",
-                "An entry is committed only after a majority of the voters made it durable.",
+                "An entry is committed only after a quorum of the voters made it durable.",
                 "Raft, sections 5.3 and 5.4.2",
             ),
             Clause::DurableEntriesStay => (
                 "durable entries stay",
-                "A committed entry that a node made durable stays in its log, even after a restart.",
+                "A node keeps each committed entry that it made durable, and each value that it \
+                 accepted in its current epoch, even after a restart.",
                 "Raft, figure 2 (persistent state) and section 5.4.3",
             ),
             Clause::CommitNeverGoesBack => (
@@ -198,7 +216,7 @@ impl Clause {
             ),
             Clause::ElectionNeedsQuorum => (
                 "an election needs a quorum",
-                "A leader must be elected by a majority of the voters.",
+                "A leader must be elected by a quorum of the voters.",
                 "Raft, section 5.2; Raft thesis (Ongaro 2014), sections 4.1 and 4.3",
             ),
             Clause::OneConfiguration => (
@@ -208,8 +226,9 @@ impl Clause {
             ),
             Clause::QuorumsIntersect => (
                 "quorums intersect",
-                "Every quorum of a configuration has a node in common with every quorum of the next.",
-                "Raft thesis (Ongaro 2014), sections 4.1 and 4.3",
+                "Every quorum that elects has a node in common with every quorum that commits, also \
+                 across a change.",
+                "Howard et al., Flexible Paxos, 2016; Raft thesis (Ongaro 2014), sections 4.1 and 4.3",
             ),
             Clause::TermsNeverFall => (
                 "terms in a log never fall",
@@ -221,10 +240,47 @@ impl Clause {
                 "A leader counts an entry for a follower only after that follower made it durable.",
                 "Raft, figure 2 (`matchIndex`)",
             ),
-            _ => (
+            Clause::SnapshotIsApplied => (
                 "a snapshot holds what was applied",
                 "Snapshots at the same index are equal, and contain only applied entries.",
                 "Raft, section 7; Raft thesis (Ongaro 2014), section 5.1",
+            ),
+            _ => self.definition_without_raft(),
+        }
+    }
+
+    /// Continues [`Clause::other_definition`] with the clauses that Raft does not need.
+    const fn definition_without_raft(self) -> (&'static str, &'static str, &'static str) {
+        match self {
+            Clause::PromiseIsKept => (
+                "a promise is kept",
+                "A node accepts no value in an earlier epoch than it has promised.",
+                "`VoteFor` in Lamport's `Voting.tla`",
+            ),
+            Clause::OneValueInAnEpoch => (
+                "one value in an epoch",
+                "All nodes that accept a value for a slot in one epoch accept the same value.",
+                "`OneValuePerBallot` in Lamport's `Voting.tla`",
+            ),
+            Clause::ChosenValueStays => (
+                "a chosen value stays chosen",
+                "Once a value is chosen for a slot, no later epoch proposes another one.",
+                "`VotesSafe` in Lamport's `Voting.tla`",
+            ),
+            Clause::InSyncIsComplete => (
+                "in-sync replicas hold what is committed",
+                "Each member of the in-sync set holds every committed entry.",
+                "`LeaderCandidateCompletenessProperty` in Vanlightly's specification of Kafka",
+            ),
+            Clause::OneOwner => (
+                "one owner at a time",
+                "No two nodes rely on a lease at the same time, or get the same fencing token.",
+                "Gray and Cheriton, Leases, 1989; Burrows, Chubby, 2006, section 2.4",
+            ),
+            _ => (
+                "no effect under an old token",
+                "A store accepts no write with an older fencing token than one that it has seen.",
+                "Burrows, Chubby, 2006, section 2.4 (sequencers)",
             ),
         }
     }
@@ -270,6 +326,12 @@ impl SkippedClauses {
         if matches!(clause, Clause::LogsMatch) {
             self.insert(Clause::TermsNeverFall);
         }
+    }
+
+    /// The clauses that are off in either set.
+    #[must_use]
+    pub const fn union(self, other: SkippedClauses) -> SkippedClauses {
+        SkippedClauses(self.0 | other.0)
     }
 
     /// Whether this clause is off.
@@ -442,6 +504,70 @@ pub enum Contradiction {
         /// That node.
         node: NodeId,
         /// Virtual time at which it reported a later entry or a snapshot.
+        time: Time,
+    },
+    /// A value that a node has accepted.
+    Accepted {
+        /// Its slot.
+        slot: u64,
+        /// The epoch as a term, and the value as a digest.
+        entry: Entry,
+        /// The node that accepted it.
+        node: NodeId,
+        /// Virtual time of that report.
+        time: Time,
+    },
+    /// The value that is chosen for a slot.
+    Chosen {
+        /// The slot.
+        slot: u64,
+        /// Digest of the value.
+        value: u64,
+        /// It was chosen in this epoch or an earlier one; [`Entry::UNKNOWN`] if the facts do not say.
+        epoch: u64,
+        /// The quorum that accepted it in that epoch: bit 0 is n1. It is 0 if `node` reported it as chosen.
+        acceptors: u64,
+        /// The node whose report first showed that it is chosen.
+        node: NodeId,
+        /// Virtual time of that report.
+        time: Time,
+    },
+    /// Fewer voters than the reported size of a quorum have promised the epoch, or hold the value.
+    TooFew {
+        /// The voters that may have done so: bit 0 is n1.
+        holders: u64,
+        /// All voters.
+        voters: NodeSet,
+        /// The size of a quorum.
+        needed: u32,
+    },
+    /// Quorums that need not intersect the reported ones. They may be those themselves.
+    Disjoint {
+        /// The other quorums.
+        quorums: Quorums,
+        /// The first node that reported them, and when; `None` if they are the reporting node's own.
+        first: Option<(NodeId, Time)>,
+    },
+    /// Voters that all need an entry have never stored it.
+    Lacking {
+        /// The index of the entry; 0 if it is that of the refused fact.
+        index: u64,
+        /// The entry; `None` if it is unknown.
+        entry: Option<Entry>,
+        /// The voters without it: bit 0 is n1.
+        nodes: u64,
+        /// The in-sync set or the chain.
+        config: Config,
+    },
+    /// Another owner of the resource.
+    Owner {
+        /// That node.
+        node: NodeId,
+        /// Its fencing token.
+        token: Option<u64>,
+        /// Virtual time at which its lease ends.
+        until: Option<Time>,
+        /// Virtual time of its report.
         time: Time,
     },
 }

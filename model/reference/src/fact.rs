@@ -2,8 +2,10 @@
 //!
 //! Report a fact about durable state after the sync that made it durable, and before the message that lets another
 //! node rely on it. If one event makes several facts true, report them in the order of [`Fact`]'s variants. Each
-//! incarnation of a node begins with [`Fact::Booted`]. Members of a gossip group report [`Fact::Member`] instead.
+//! incarnation of a node begins with [`Fact::Booted`] if it keeps a log, and with [`Fact::Recovering`] if it accepts
+//! single slots. Members of a gossip group report [`Fact::Member`] instead.
 
+use crate::protocol::Protocol;
 use schism_history::id::{NodeId, RequestId};
 use schism_history::time::Time;
 use std::fmt;
@@ -14,7 +16,7 @@ mod program;
 pub use membership::{MemberFact, MemberStatus};
 pub use program::come_from_programs;
 pub use program::{Accuracy, FactLine};
-pub use program::{Field, ReportedFact, are_exact};
+pub use program::{Definition, Field, ReportedFact, are_exact, is_key};
 
 /// One thing that a node did or became. In Schism's simulator, a node reports it with
 /// `Io::record_fact`.
@@ -187,6 +189,48 @@ pub enum Fact {
     /// All nodes are voters for the whole run, so the node needs the votes of a majority to lead. It
     /// is an alternative to [`Fact::Configured`], to be reported after each start.
     FixedMembers,
+    /// The node's durable promise to accept nothing in an earlier epoch. It is a [`Fact::Term`] without a vote. If one
+    /// sync stores promises and accepted values, report them in the order in which the node made them.
+    Promised {
+        /// The ballot, view or fencing token, from 1. A later one has a higher number.
+        epoch: u64,
+    },
+    /// The node has durably accepted a value for one slot. Its other slots stay as they are.
+    Accepted {
+        /// The position in the sequence of commands, from 1.
+        slot: u64,
+        /// The epoch of the leader that asked for it.
+        epoch: u64,
+        /// Digest of the value, the same as in [`Fact::Chosen`] and [`Fact::Applied`].
+        value: u64,
+    },
+    /// The node knows that a value is chosen for one slot.
+    Chosen {
+        /// The position in the sequence of commands, from 1.
+        slot: u64,
+        /// Digest of the value.
+        value: u64,
+    },
+    /// The node has started. Next it reports each value that it still holds as [`Fact::Accepted`] or
+    /// [`Fact::Chosen`], and then its [`Fact::Promised`].
+    Recovering {
+        /// It leaves out the slots up to this one, because a snapshot has them; 0 for none.
+        after: u64,
+    },
+    /// The sizes of the node's quorums. Report them after each start, and before it uses new ones.
+    Quorums(Quorums),
+    /// The node has acquired or renewed a lease or a lock. Report each resource in a group of its own.
+    Owns {
+        /// The fencing token, if there is one. No two owners get the same.
+        token: Option<u64>,
+        /// The time on the node's own clock until which it relies on the lease; `None` if it cannot know that.
+        until: Option<Time>,
+    },
+    /// The node no longer relies on its lease. Report it before another node can learn that. Schism also records it when
+    /// the owner goes down, and when a fault changes its clock.
+    Released,
+    /// The protocol of the node's log. Report it first after each start. A declaration of the check overrides it.
+    Protocol(Protocol),
 }
 
 impl Fact {
@@ -202,6 +246,8 @@ impl Fact {
                     | Fact::Matched { .. }
                     | Fact::ChangeProposed { .. }
                     | Fact::FixedMembers
+                    | Fact::Released
+                    | Fact::Protocol(_)
             )
     }
 
@@ -233,6 +279,16 @@ pub struct FactRecord {
     pub incarnation: u32,
     /// The reported fact.
     pub fact: Fact,
+}
+
+impl FactRecord {
+    /// Moves it to the time 0 of a new clock, on which the end of a lease is unknown.
+    pub const fn restart_time(&mut self) {
+        self.time = Time::ZERO;
+        if let Fact::Owns { until, .. } = &mut self.fact {
+            *until = None;
+        }
+    }
 }
 
 /// An entry of a replicated log, reduced to what the reference model needs.
@@ -270,6 +326,26 @@ impl Config {
     pub const fn is_quorum(&self, nodes: NodeSet) -> bool {
         nodes.has_majority_of(self.voters)
             && (self.outgoing.is_empty() || nodes.has_majority_of(self.outgoing))
+    }
+}
+
+/// The sets of nodes that elect a leader, and those that choose a value.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub struct Quorums {
+    /// The nodes that promise and accept.
+    pub voters: NodeSet,
+    /// Number of voters whose promises elect a leader.
+    pub elect: u32,
+    /// Number of voters that must accept a value.
+    pub commit: u32,
+}
+
+impl Quorums {
+    /// A majority of these voters elects, and a majority commits.
+    #[must_use]
+    pub const fn majorities(voters: NodeSet) -> Quorums {
+        let size = voters.len() / 2 + 1;
+        Quorums { voters, elect: size, commit: size }
     }
 }
 

@@ -25,7 +25,7 @@
 //!
 //! | To check | Use | Its rules | Its refusal |
 //! |---|---|---|---|
-//! | a replicated log, as in Raft | [`FastLogChecker`] | [`Clause`] | [`Refusal`] |
+//! | a replicated log, single slots or a lease; see [`Protocol`] | [`FastLogChecker`] | [`Clause`] | [`Refusal`] |
 //! | a group that detects failures by gossip, as in SWIM | [`membership::Group`] | [`membership::Clause`] | [`membership::Refusal`] |
 //!
 //! Every kind of fact is optional. A missing kind never causes a refusal, but leaves the clauses
@@ -38,10 +38,12 @@ mod inline_list;
 mod log_checker;
 pub mod membership;
 mod needs;
+mod protocol;
 
 pub use clause::{Clause, Contradiction, Refusal, SkippedClauses};
 pub use fact::{Fact, FactRecord};
 pub use log_checker::{FastLogChecker, LogChecker};
+pub use protocol::Protocol;
 #[doc(no_inline)]
 pub use schism_history::{NodeId, Time};
 

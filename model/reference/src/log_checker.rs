@@ -1,4 +1,4 @@
-//! The reference model of a replicated log that works by terms and majorities.
+//! The reference model of replication: logs, single slots and leases, which share promises, quorums and chosen values.
 //!
 //! Facts come in one at a time, in the order of the run. Each is accepted, or refused with the
 //! [`Clause`] that it breaks and data about both sides of the contradiction. Only reported facts
@@ -16,15 +16,19 @@ pub mod entry_content;
 mod gaps;
 mod matched;
 mod node_log;
+mod owners;
 mod persistent;
 mod programs;
+mod quorums;
+mod slots;
 pub(crate) mod timeline;
 
 #[cfg(test)]
 mod tests;
 
 use super::clause::{CheckResult, Clause, Contradiction, Refusal, SkippedClauses};
-use crate::fact::{Entry, Fact, FactRecord, NodeSet};
+use crate::fact::{Entry, Fact, FactRecord, NodeSet, Quorums};
+use crate::protocol::Protocol;
 pub use commit::has_room_for;
 use commit::{AppliedEntry, CommittedEntry, Requests, SnapshotRecord};
 use configuration::{ConfigUsage, Configurations};
@@ -48,7 +52,7 @@ pub type PersistentLogChecker = LogChecker<persistent::PersistentLists>;
 #[cfg(not(feature = "explorer"))]
 pub type PersistentLogChecker = LogChecker<VecLists>;
 
-/// The reference model of a replicated log that works by terms and majorities. Use it as [`FastLogChecker`].
+/// The reference model of one replication group. Use it as [`FastLogChecker`].
 ///
 /// It takes the facts of a run one at a time, and refuses the first one that breaks a [`Clause`]. `K` chooses the
 /// type of its lists.
@@ -56,7 +60,7 @@ pub type PersistentLogChecker = LogChecker<VecLists>;
 pub struct LogChecker<K: ListKind> {
     /// The state that each node has reported.
     pub nodes: K::List<NodeRecord<K>>,
-    /// The leader of each term, in the order of the reports.
+    /// The leader of each term, ordered by term.
     leaders: K::List<Leader>,
     /// Every entry that a node has reported.
     pub entries: EntryTable<K>,
@@ -68,7 +72,7 @@ pub struct LogChecker<K: ListKind> {
     pub(crate) highest_restored_index: u64,
     pub(crate) requests: Requests<K>,
     pub(crate) configs: Configurations<K>,
-    /// All reported snapshots.
+    /// All reported snapshots, ordered by index.
     pub(crate) snapshots: K::List<SnapshotRecord>,
     /// One for each node; empty unless programs report facts.
     programs: K::List<ProgramRecord>,
@@ -79,6 +83,13 @@ pub struct LogChecker<K: ListKind> {
     /// The nodes that have no part in this log.
     outsiders: NodeSet,
     gaps: K::List<gaps::Gap>,
+    /// The chosen values, by slot. A log has them in `committed`.
+    chosen: K::List<Option<slots::Choice>>,
+    quorums: quorums::ReportedQuorums<K>,
+    owners: owners::Owners<K>,
+    protocol: Option<Protocol>,
+    /// Whether nodes agree on each slot separately, so that their entries form no logs.
+    is_by_slot: bool,
     skipped: SkippedClauses,
 }
 
@@ -111,13 +122,44 @@ impl<K: ListKind> LogChecker<K> {
             has_fixed_members: false,
             outsiders: NodeSet::default(),
             gaps: K::List::default(),
+            chosen: K::List::default(),
+            quorums: quorums::ReportedQuorums::default(),
+            owners: owners::Owners::default(),
+            protocol: None,
+            is_by_slot: false,
             skipped: SkippedClauses::default(),
         }
     }
 
     /// Accepts the facts that break only these clauses.
     pub fn without(self, skipped: SkippedClauses) -> LogChecker<K> {
-        LogChecker { skipped, ..self }
+        LogChecker { skipped: skipped.union(self.skipped), ..self }
+    }
+
+    /// Declares the protocol, unless it is `None`. The first declaration counts, which may also be a
+    /// [`Fact::Protocol`]. Without one, a log is held to the clauses of Raft.
+    #[must_use]
+    pub fn with_protocol(mut self, protocol: Option<Protocol>) -> LogChecker<K> {
+        protocol.into_iter().for_each(|protocol| self.declare(protocol));
+        self
+    }
+
+    /// The protocol that was declared.
+    #[must_use]
+    pub const fn protocol(&self) -> Option<Protocol> {
+        self.protocol
+    }
+
+    fn declare(&mut self, protocol: Protocol) {
+        if self.protocol.is_some() {
+            return;
+        }
+        self.protocol = Some(protocol);
+        let others = Clause::ALL.into_iter().filter(|clause| !protocol.has_clause(*clause));
+        others.for_each(|clause| self.skipped.insert(clause));
+        if protocol.has_holes() {
+            self.use_slots();
+        }
     }
 
     /// Like [`LogChecker::new`], for the log of a replication group. The `outsiders` never were in the group.
@@ -160,10 +202,16 @@ impl<K: ListKind> LogChecker<K> {
             Fact::Appended { index, .. }
             | Fact::Committed { index }
             | Fact::Applied { index, .. }
+            | Fact::Accepted { slot: index, .. }
+            | Fact::Chosen { slot: index, .. }
                 if index == 0 || index > INDEX_MAX =>
             {
                 Ok(())
             }
+            Fact::Appended { index, entry } if self.is_by_slot && !self.is_logged(node) => {
+                self.store_value(node, record, index, entry).map(drop)
+            }
+            Fact::Truncated { last } if self.is_by_slot => self.truncate_votes(node, record, last),
             Fact::Appended { .. } | Fact::Truncated { .. } if !self.reports_log(node) => Ok(()),
             Fact::Truncated { last } => self.check_truncation(node, record, last),
             Fact::Appended { index, entry } => self.check_append(node, record, index, entry),
@@ -189,10 +237,37 @@ impl<K: ListKind> LogChecker<K> {
                 self.set_accuracy(node, accuracy, is_replaced);
                 Ok(())
             }
+            _ => self.check_slot_fact(node, record),
+        }
+    }
+
+    /// Continues [`LogChecker::check_fact`] with the facts that a log does not need.
+    fn check_slot_fact(&mut self, node: usize, record: &FactRecord) -> CheckResult {
+        match record.fact {
+            Fact::Promised { epoch } => {
+                let member = &self.nodes[node];
+                let vote =
+                    member.vote.filter(|_| member.vote_reported && epoch == member.highest_term);
+                self.check_term(node, record, epoch, vote)?;
+            }
+            Fact::Accepted { slot, epoch, value } => {
+                let entry = Entry { term: epoch, digest: value, request: None };
+                self.check_vote(node, record, slot, entry)?;
+            }
+            Fact::Chosen { slot, value } => {
+                self.use_slots();
+                self.check_chosen(node, record, slot, value)?;
+            }
+            Fact::Recovering { after } => self.begin_recovery(node, after),
+            Fact::Quorums(quorums) => self.check_quorums(node, record, quorums)?,
+            Fact::Owns { token, until } => self.check_owner(node, record, token, until)?,
+            Fact::Released => self.owners.release(node),
+            Fact::Protocol(protocol) => self.declare(protocol),
             // The other kinds are checked elsewhere: details by protocol models, and group
             // membership in `membership.rs`.
-            _ => Ok(()),
+            _ => {}
         }
+        Ok(())
     }
 
     /// The committed entries, by index from 1. An entry that no node has reported is `None`.
@@ -204,6 +279,10 @@ impl<K: ListKind> LogChecker<K> {
         let must_keep = self.last_permanent_index(node, 1);
         let member = &mut self.nodes[node];
         member.must_keep_index = member.must_keep_index.max(must_keep);
+        if member.incarnation != incarnation {
+            (member.votes.is_recovering, member.votes.listed_after) = (false, None);
+            self.owners.release(node);
+        }
         member.restart(incarnation);
         self.restart_program(node, incarnation);
     }
@@ -236,7 +315,7 @@ impl<K: ListKind> LogChecker<K> {
     ) -> CheckResult {
         self.restart_node(node, record.incarnation);
         self.note_boot(node);
-        let reports_log = self.reports_log(node);
+        let reports_log = self.reports_log(node) && !self.is_by_slot;
         let must_keep = self.nodes[node].must_keep_index;
         // Entries that the state machine contains are not lost, even if the log no longer has them.
         let last = log_last.max(applied);
@@ -278,6 +357,9 @@ impl<K: ListKind> LogChecker<K> {
         if let Some(candidate) = vote {
             self.record_vote(node, term, candidate);
         }
+        if self.nodes[node].votes.is_recovering {
+            self.end_recovery(node, record)?;
+        }
         Ok(())
     }
 
@@ -301,7 +383,9 @@ impl<K: ListKind> LogChecker<K> {
     }
 
     fn check_election(&mut self, node: usize, record: &FactRecord, term: u64) -> CheckResult {
-        if let Some(leader) = self.leaders.iter().rev().find(|leader| leader.term == term) {
+        let position = self.leaders.position_from_end(|leader| leader.term >= term);
+        let new = Leader { term, node: record.node, time: record.time };
+        if let Some(leader) = self.leaders.get(position).filter(|leader| leader.term == term) {
             if leader.node == record.node {
                 return Ok(());
             }
@@ -310,8 +394,13 @@ impl<K: ListKind> LogChecker<K> {
         }
         if self.is_logged(node) && term != self.nodes[node].highest_term {
             // The line of this term may be missing, or that of a later one may have come first.
-            self.leaders.push(Leader { term, node: record.node, time: record.time });
+            self.leaders.insert(position, new);
             return Ok(());
+        }
+        // A proposer need not be an acceptor, and its own acceptor may have promised any epoch.
+        if self.is_by_slot || self.nodes[node].votes.listed_after.is_some() {
+            self.leaders.insert(position, new);
+            return self.check_election_quorum(node, record, term);
         }
         self.advance_term(node, record, term)?;
         let member = &mut self.nodes[node];
@@ -327,7 +416,7 @@ impl<K: ListKind> LogChecker<K> {
         }
         member.elected_term = term;
         self.check_election_quorum(node, record, term)?;
-        self.leaders.push(Leader { term, node: record.node, time: record.time });
+        self.leaders.insert(position, new);
         self.check_leader_completeness(node, record, term)
     }
 
@@ -340,6 +429,15 @@ impl<K: ListKind> LogChecker<K> {
     ) -> CheckResult {
         let log = &self.nodes[node].log;
         if self.entries.is_empty() || !log.known() {
+            return Ok(());
+        }
+        // Logs that share the last committed entry share all of them, and no entry of an unknown part counts.
+        let last = self.committed.len() as u64;
+        let has_last = |it: &CommittedEntry| it.entry.is_known() && it.entry == log.id_at(last);
+        if log.is_unknown(last)
+            || self.committed.last().is_some_and(has_last)
+                && !self.skipped.contains(Clause::LogsMatch)
+        {
             return Ok(());
         }
         for (index, committed) in (1..).zip(self.committed.iter()) {
@@ -379,6 +477,9 @@ impl<K: ListKind> LogChecker<K> {
             let contradiction = self.committed_contradiction(index, EntryId::UNKNOWN, index);
             self.skipped.refuse(Clause::DurableEntriesStay, record, contradiction)?;
         }
+        if self.protocol.is_some_and(|it| !it.has_clause(Clause::LeaderIsComplete)) {
+            self.check_against_choice(record, index, entry)?;
+        }
         let id = match found {
             Some(id) => self.check_log_matching(record, index, entry, id, predecessor)?,
             None => self.entries.add(index, entry, predecessor, record.node, record.time),
@@ -404,7 +505,7 @@ impl<K: ListKind> LogChecker<K> {
             && self.is_gapless(node)
             && member.log.known()
             && member.applied.is_none_or(|applied| index > applied + 1)
-            && self.snapshots.iter().all(|snapshot| index > snapshot.index + 1);
+            && self.snapshots.last().is_none_or(|snapshot| index > snapshot.index + 1);
         if skips {
             self.skipped.refuse(Clause::LogsMatch, record, Contradiction::Index(last))?;
         }
@@ -522,6 +623,10 @@ pub struct NodeRecord<K: ListKind> {
     /// Whether it ever reported an applied entry.
     pub reports_applied: bool,
     pub config_usage: ConfigUsage,
+    /// The values that it holds, if they form no log.
+    votes: slots::Votes<K>,
+    /// The last quorums that it reported, with that incarnation.
+    quorums: Option<(Quorums, u32)>,
 }
 
 impl<K: ListKind> NodeRecord<K> {
@@ -541,6 +646,8 @@ impl<K: ListKind> NodeRecord<K> {
             applied: None,
             reports_applied: false,
             config_usage: ConfigUsage::default(),
+            votes: slots::Votes::default(),
+            quorums: None,
         }
     }
 

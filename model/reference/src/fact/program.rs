@@ -67,10 +67,21 @@ pub enum Field {
     List(Vec<String>),
 }
 
+/// The name of a fact, with its required and its optional fields.
+pub type Definition = (&'static str, &'static [&'static str], &'static [&'static str]);
+
+/// Whether a program's key means this field. The usual encoders of some languages write `Term` or `lastTerm`.
+#[must_use]
+pub fn is_key(written: &str, field: &str) -> bool {
+    let letters =
+        |text| str::chars(text).filter(|c| !"_-".contains(*c)).map(|c| c.to_ascii_lowercase());
+    written == field || letters(written).eq(letters(field))
+}
+
 impl ReportedFact {
     /// The facts of the replicated log and of roles, with their required and their optional fields. If one event makes
     /// several true, they come in this order.
-    const OF_LOGS: [(&str, &[&str], &[&str]); 19] = [
+    const OF_LOGS: [Definition; 19] = [
         ("name", &["name"], &["group"]),
         ("exact", &[], &[]),
         ("booted", &["applied", "last"], &["group"]),
@@ -91,6 +102,18 @@ impl ReportedFact {
         ("sent", &["to", "term", "message"], ReportedFact::OF_MESSAGES),
         ("handled", &["from", "term", "message"], ReportedFact::OF_MESSAGES),
     ];
+    /// The facts of single slots and of leases, in the same form. Users also give these names to facts of their own, so
+    /// a line is one of these only if its fields fit.
+    const OF_SLOTS: [Definition; 8] = [
+        ("protocol", &["name"], &["group"]),
+        ("recovering", &[], &["after", "group"]),
+        ("promised", &["epoch"], &["group", "resource"]),
+        ("accepted", &["slot", "epoch", "value"], &["group", "resource"]),
+        ("chosen", &["slot", "value"], &["group"]),
+        ("quorums", &["voters"], &["elect", "commit", "group"]),
+        ("owns", &[], &["token", "until_us", "group", "resource"]),
+        ("released", &[], &["token", "group", "resource"]),
+    ];
     const OF_MESSAGES: &[&str] = &[
         "last",
         "last_term",
@@ -105,7 +128,7 @@ impl ReportedFact {
         "index_term",
         "group",
     ];
-    const OF_MEMBERS: [(&str, &[&str], &[&str]); 6] = [
+    const OF_MEMBERS: [Definition; 6] = [
         ("joined", &["generation"], &[]),
         ("left", &[], &[]),
         ("believes", &["of", "generation", "status", "incarnation"], &[]),
@@ -114,17 +137,43 @@ impl ReportedFact {
         ("load", &["messages", "within_ms"], &[]),
     ];
 
-    /// The name of each fact that Schism knows, with its required and its optional fields.
-    pub fn known()
-    -> impl Iterator<Item = (&'static str, &'static [&'static str], &'static [&'static str])> {
-        ReportedFact::OF_LOGS.into_iter().chain(ReportedFact::OF_MEMBERS)
+    /// Each fact that Schism knows.
+    pub fn known() -> impl Iterator<Item = Definition> {
+        let of_logs = ReportedFact::OF_LOGS.into_iter();
+        of_logs.chain(ReportedFact::OF_SLOTS).chain(ReportedFact::OF_MEMBERS)
     }
 
-    /// Whether a fact with this name says something about a log or about members, and not only about names and roles.
+    /// The fact of a line with this name and these keys; `None` if it is one of the user's own.
+    pub fn define<'a>(
+        name: &str,
+        keys: impl Iterator<Item = &'a str> + Clone,
+        is_logged: bool,
+    ) -> Option<Definition> {
+        let definition @ (_, required, optional) = ReportedFact::known().find(|it| it.0 == name)?;
+        let has = |field: &&str| keys.clone().any(|key| is_key(key, field));
+        let fits = || match required {
+            // A log line without fields could show nothing.
+            [] if is_logged && keys.clone().next().is_none() => false,
+            [] => keys.clone().all(|key| optional.iter().any(|field| is_key(key, field))),
+            _ => required.iter().all(has),
+        };
+        (ReportedFact::OF_SLOTS.iter().all(|it| it.0 != name) || fits()).then_some(definition)
+    }
+
+    /// See [`ReportedFact::define`].
     #[must_use]
-    pub fn is_judged(name: &str) -> bool {
+    pub fn definition(&self) -> Option<Definition> {
+        ReportedFact::define(
+            &self.name,
+            self.fields.iter().map(|(key, _)| key.as_str()),
+            self.is_logged,
+        )
+    }
+
+    /// Whether a fact says something about a log or about members, and not only about names and roles.
+    #[must_use]
+    pub fn is_judged((name, ..): Definition) -> bool {
         !["name", "exact", "follows", "candidate"].contains(&name)
-            && ReportedFact::known().any(|(known, ..)| known == name)
     }
 }
 

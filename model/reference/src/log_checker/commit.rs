@@ -6,7 +6,7 @@ use super::persistent::{GrowableList, ListKind};
 use super::programs::may_be_equal;
 use super::{INDEX_MAX, LogChecker, NodeRecord};
 use crate::clause::{CheckResult, Clause, Contradiction, Refusal};
-use crate::fact::{Entry, Fact, FactRecord, NodeSet};
+use crate::fact::{Entry, Fact, FactRecord};
 use schism_history::id::{ClientId, NodeId, RequestId};
 use schism_history::internal::hasher::StableHasher;
 use schism_history::time::Time;
@@ -59,6 +59,9 @@ impl<K: ListKind> LogChecker<K> {
         if index > known {
             self.check_commit_quorum(node, record, index)?;
             for i in known + 1..=index {
+                if self.is_by_slot {
+                    self.check_chosen(node, record, i, Entry::UNKNOWN)?;
+                }
                 let id = self.nodes[node].log.id_at(i);
                 let term = self.commit_term_bound(node, id);
                 self.committed.push(CommittedEntry {
@@ -109,77 +112,26 @@ impl<K: ListKind> LogChecker<K> {
         below
     }
 
-    /// Checks that a majority may have made the entry at `index` durable. A node counts if it
+    /// Checks that a quorum may have made the entry at `index` durable. A node counts if it
     /// reported the entry, or if its log is unknown at this index. Entries before `index` need no
     /// check, since logs match.
     fn check_commit_quorum(&self, node: usize, record: &FactRecord, index: u64) -> CheckResult {
         let log = &self.nodes[node].log;
-        if self.entries.is_empty() || self.nodes.len() > 64 || log.known() && log.is_unknown(index)
+        if self.entries.is_empty()
+            || log.known() && log.is_unknown(index)
+            || self.is_by_slot
+            || !(self.reports_log(node) && self.knows_commit_quorum(node))
         {
-            return Ok(());
-        }
-        // A program may change its members without a fact.
-        if self.is_program(node) && !(self.is_gapless(node) && self.uses_configuration(node)) {
             return Ok(());
         }
         let mut unreported = 0_u64;
         for (other, member) in self.nodes.iter().enumerate() {
             unreported |= u64::from(member.log.is_unknown(index) || !self.is_exact(other)) << other;
         }
-        let own_entry = log.id_at(index);
-        if !self.configs.is_empty() {
-            return self.check_commit_voters(node, record, index, unreported);
-        }
-        let voters = self.first_voters.map_or(u64::MAX, |voters| voters.0);
-        let needed = self.first_voters.map_or(self.nodes.len() as u32, NodeSet::len) / 2 + 1;
-        // A declared member that the cluster lacks reports nothing.
-        unreported |=
-            self.first_voters.map_or(0, |_| u64::MAX.unbounded_shl(self.nodes.len() as u32));
-        let holders_of = |id: EntryId| voters & (unreported | self.entries.get(id).holders);
-        let holders = if own_entry.is_known() {
-            holders_of(own_entry)
-        } else {
-            // A node can learn of a commit before the entry is on its own disk. Then the entry with
-            // the most holders counts.
-            let ids = self.entries.ids_at(index).map(holders_of);
-            ids.max_by_key(|holders| holders.count_ones()).unwrap_or(voters & unreported)
-        };
-        if holders.count_ones() >= needed {
-            return Ok(());
-        }
-        let contradiction =
-            Contradiction::Quorum { entry: self.entries.entry(own_entry), holders, needed };
-        self.skipped.refuse(Clause::CommitNeedsQuorum, record, contradiction)
-    }
-
-    /// Does the same as `check_commit_quorum` for systems that report their configurations.
-    fn check_commit_voters(
-        &self,
-        node: usize,
-        record: &FactRecord,
-        index: u64,
-        unreported: u64,
-    ) -> CheckResult {
-        let member = &self.nodes[node];
-        let (own_entry, leads) = (member.log.id_at(index), member.is_leader());
-        let holders_of = |id: EntryId| unreported | self.entries.get(id).holders;
-        let enough = if own_entry.is_known() {
-            self.is_possible_commit_quorum(node, leads, holders_of(own_entry))
-        } else {
-            let mut ids = self.entries.ids_at(index);
-            ids.any(|id| self.is_possible_commit_quorum(node, leads, holders_of(id)))
-                || self.is_possible_commit_quorum(node, leads, unreported)
-        };
-        let Some((index, config)) = self.violated_configuration(node).filter(|_| !enough) else {
-            return Ok(());
-        };
-        let holders = if own_entry.is_known() { holders_of(own_entry) } else { unreported };
-        let entry = self.entries.entry(own_entry);
-        self.skipped.refuse(
-            Clause::CommitNeedsQuorum,
-            record,
-            Contradiction::Voters { entry, holders, index, config },
-        )
+        // A node can learn of a commit before the entry is on its own disk. Then any entry counts.
+        let own = log.id_at(index);
+        let candidates = self.entries.ids_at(index).filter(|id| *id == own || !own.is_known());
+        self.check_holders(node, record, self.entries.entry(own), candidates, unreported)
     }
 
     /// The entry that contradicts a snapshot whose last entry has this index and term, if one was
@@ -229,7 +181,13 @@ impl<K: ListKind> LogChecker<K> {
         if is_gapless {
             self.check_no_skipped_configuration(node, record)?;
         }
-        self.check_same_entry(record, index, entry)?;
+        if self.is_by_slot {
+            // Nodes may learn one value in different epochs.
+            self.check_same_entry(record, index, Entry { term: Entry::UNKNOWN, ..entry })?;
+            self.check_chosen(node, record, index, entry.digest)?;
+        } else {
+            self.check_same_entry(record, index, entry)?;
+        }
         if let Some(request) = entry.request {
             self.requests.any_named = true;
             if effective {
@@ -510,7 +468,9 @@ impl<K: ListKind> LogChecker<K> {
         if index == 0 || index > INDEX_MAX {
             return Ok(());
         }
-        let first = self.snapshots.iter().find(|snapshot| snapshot.index == index).copied();
+        let term = if self.is_by_slot { Entry::UNKNOWN } else { term };
+        let position = self.snapshots.position_from_end(|snapshot| snapshot.index >= index);
+        let first = self.snapshots.get(position).filter(|it| it.index == index).copied();
         if let Some(first) = first
             && !(may_be_equal(first.term, term) && may_be_equal(first.digest, digest))
         {
@@ -536,13 +496,8 @@ impl<K: ListKind> LogChecker<K> {
             self.check_gap(clause, record, applied + 1..index + 1)?;
         }
         if first.is_none() {
-            self.snapshots.push(SnapshotRecord {
-                index,
-                term,
-                digest,
-                node: record.node,
-                time: record.time,
-            });
+            let (node, time) = (record.node, record.time);
+            self.snapshots.insert(position, SnapshotRecord { index, term, digest, node, time });
         }
         Ok(())
     }

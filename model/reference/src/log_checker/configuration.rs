@@ -11,6 +11,7 @@ use super::persistent::{GrowableList, ListKind};
 use super::{INDEX_MAX, LogChecker, NodeRecord};
 use crate::clause::{CheckResult, Clause, Contradiction};
 use crate::fact::{Config, FactRecord, NodeSet};
+use crate::protocol::{CommitRule, Protocol};
 use schism_history::id::NodeId;
 use schism_history::internal::hasher::StableHasher;
 use schism_history::time::Time;
@@ -57,10 +58,10 @@ pub(crate) struct Configurations<K: ListKind> {
 pub struct ConfigUsage {
     /// The current configuration with its index. `None` if the node has not reported one since it
     /// started or installed a snapshot.
-    current: Option<(u64, Config)>,
+    pub(super) current: Option<(u64, Config)>,
     /// The index of the node's configuration at its last commit. The next commit may use this
     /// configuration, or any that the node has used since.
-    index_at_commit: u64,
+    pub(super) index_at_commit: u64,
     /// The index of the node's configuration when its latest term began. Its election may use this
     /// one, or any later one.
     index_at_term: u64,
@@ -138,6 +139,11 @@ impl<K: ListKind> Configurations<K> {
         self.records.is_empty()
     }
 
+    /// The configurations from an index on, the newest first.
+    pub(super) fn since(&self, index: u64) -> impl Iterator<Item = Config> {
+        self.records.iter().rev().take_while(move |it| it.index >= index).map(|it| it.config)
+    }
+
     /// A different configuration that was applied at an index above `low` and up to `high`.
     fn find_skipped(&self, low: u64, high: u64, config: Config) -> Option<&ConfigRecord> {
         let between = |other: &&ConfigRecord| low < other.index && other.index <= high;
@@ -187,21 +193,15 @@ impl<K: ListKind> LogChecker<K> {
         if index > INDEX_MAX {
             return Ok(());
         }
-        let is_gapless = self.is_gapless(node);
+        let is_in_log = self.has_configurations_in_log();
+        let is_gapless = self.is_gapless(node) && is_in_log;
         if config.voters.is_empty() {
             // The node is not part of the cluster yet, unless it has applied a configuration.
             let applied = self.nodes[node].applied.filter(|_| is_gapless).unwrap_or(0);
-            return match self.configs.find_skipped(index, applied, config) {
-                Some(other) => self.skipped.refuse(
-                    Clause::OneConfiguration,
-                    record,
-                    Contradiction::configuration(other),
-                ),
-                None => Ok(()),
-            };
+            return self.check_conflict(record, self.configs.find_skipped(index, applied, config));
         }
         let NodeRecord { applied, commit, log, reports_applied, .. } = &self.nodes[node];
-        let id = if index == 0 { EntryId::ROOT } else { log.id_at(index) };
+        let id = if index == 0 || !is_in_log { EntryId::ROOT } else { log.id_at(index) };
         let not_applied = match self.is_program(node) {
             true => applied.max(commit).unwrap_or(0) < index,
             // If the node reports neither its log nor what it applies, it may have applied this
@@ -213,16 +213,13 @@ impl<K: ListKind> LogChecker<K> {
             config,
             entry: id,
             has_other_entries: false,
-            not_applied,
+            not_applied: not_applied && is_in_log,
             node: record.node,
             time: record.time,
         };
-        if let Some(other) = self.configs.find_conflicting(&new) {
-            self.skipped.refuse(
-                Clause::OneConfiguration,
-                record,
-                Contradiction::configuration(other),
-            )?;
+        self.check_conflict(record, self.configs.find_conflicting(&new))?;
+        if self.configs.records.last().is_some_and(|newest| newest.index < index) {
+            self.check_in_sync(record, config)?;
         }
         if self.configs.is_empty() {
             self.configs.votes_unrecorded_until =
@@ -232,17 +229,14 @@ impl<K: ListKind> LogChecker<K> {
         let member = &mut self.nodes[node];
         member.config_usage.begin_event(member.applied, record.time);
         let applied_before = if is_gapless { member.config_usage.applied_before_event } else { 0 };
-        if let Some(other) = self.configs.find_skipped(index, applied_before, config) {
-            self.skipped.refuse(
-                Clause::OneConfiguration,
-                record,
-                Contradiction::configuration(other),
-            )?;
-        }
+        self.check_conflict(record, self.configs.find_skipped(index, applied_before, config))?;
         // Compare only with a predecessor: a configuration at the same or a higher index was in the
-        // log but never applied, and is replaced by this one.
+        // log but never applied, and is replaced by this one. Protocols other than Raft finish with
+        // the old voters before they use the new ones, so those may be any nodes.
         let before = self.nodes[node].config_usage.current;
         if let Some((before, old)) = before.filter(|(before, _)| *before < index && is_gapless)
+            && self.protocol.is_none_or(|it| it == Protocol::Raft)
+            && self.commit_rule() == CommitRule::Majority
             && !quorums_overlap(&old, &config)
         {
             let contradiction =
@@ -261,6 +255,18 @@ impl<K: ListKind> LogChecker<K> {
         Ok(())
     }
 
+    /// Whether the index of a configuration is one of the log. Otherwise a controller numbers them.
+    #[inline]
+    fn has_configurations_in_log(&self) -> bool {
+        self.commit_rule() != CommitRule::AllVoters
+    }
+
+    fn check_conflict(&self, record: &FactRecord, other: Option<&ConfigRecord>) -> CheckResult {
+        other.map(Contradiction::configuration).map_or(Ok(()), |contradiction| {
+            self.skipped.refuse(Clause::OneConfiguration, record, contradiction)
+        })
+    }
+
     /// Called before a node writes `new` at `index`. If that removes the entry of its configuration, the node falls back
     /// to the previous one in its log (Raft thesis 4.1). If the facts leave a doubt, its configuration is unknown until
     /// it reports one.
@@ -270,6 +276,9 @@ impl<K: ListKind> LogChecker<K> {
         let Some((since, config)) = config_usage.current else { return };
         let old = log.id_at(index);
         if index > since || *applied >= Some(since) || !old.is_known() || old == new {
+            return;
+        }
+        if !self.has_configurations_in_log() {
             return;
         }
         // `None` if it is not certain.
@@ -322,20 +331,13 @@ impl<K: ListKind> LogChecker<K> {
         record: &FactRecord,
     ) -> CheckResult {
         let Some(last) = self.configs.records.last() else { return Ok(()) };
+        let is_in_log = self.has_configurations_in_log();
         let member = &mut self.nodes[node];
         member.config_usage.begin_event(member.applied, record.time);
-        if let Some((since, config)) = member.config_usage.current
-            && last.index > since
-            && let Some(other) =
-                self.configs.find_skipped(since, member.config_usage.applied_before_event, config)
-        {
-            self.skipped.refuse(
-                Clause::OneConfiguration,
-                record,
-                Contradiction::configuration(other),
-            )?;
-        }
-        Ok(())
+        let ConfigUsage { current, applied_before_event: applied, .. } = member.config_usage;
+        let skipped = current.filter(|(since, _)| last.index > *since && is_in_log);
+        let skipped = skipped.and_then(|(since, it)| self.configs.find_skipped(since, applied, it));
+        self.check_conflict(record, skipped)
     }
 
     /// Whether node `node` may consider an entry committed if exactly `nodes` have it. A leader
@@ -437,33 +439,47 @@ impl<K: ListKind> LogChecker<K> {
         self.nodes[node].config_usage.current.map(|(index, _)| index)
     }
 
-    /// Checks that a majority may have voted for the leader of a term. A node counts if it reported
-    /// the vote, or if it never reports votes.
+    /// Checks that a quorum may have voted for the leader of a term. A node counts if it reported
+    /// the vote. One that never reports votes counts unless a declared protocol needs its promise.
     pub fn check_election_quorum(
         &self,
         node: usize,
         record: &FactRecord,
         term: u64,
     ) -> CheckResult {
+        let mut nodes = 1_u64.checked_shl(node as u32).unwrap_or(0);
+        if !self.is_exact(node) {
+            return Ok(());
+        }
+        if !self.quorums.all.is_empty() {
+            let missing =
+                self.missing_sized_quorum(nodes | self.possible_promisers(term), |it| it.elect);
+            return missing
+                .map_or(Ok(()), |it| self.skipped.refuse(Clause::ElectionNeedsQuorum, record, it));
+        }
         let usage = &self.nodes[node].config_usage;
         let fixed = self.fixed_configuration(node);
-        let Some((now, config)) = usage.current.or(fixed).filter(|_| self.is_exact(node)) else {
+        let is_by_majority = self.commit_rule() == CommitRule::Majority;
+        let Some((now, config)) = usage.current.or(fixed).filter(|_| is_by_majority) else {
             return Ok(());
         };
-        let mut nodes = 1_u64.checked_shl(node as u32).unwrap_or(0);
+        let promisers =
+            if self.protocol.is_some() { self.possible_promisers(term) } else { u64::MAX };
         for (other, member) in self.nodes.iter().enumerate() {
             // One sync may have stored a vote in this term together with a later term.
             let is_beyond = fixed.is_some() && member.highest_term > term;
-            nodes |=
-                u64::from(!member.config_usage.reports_votes || !self.is_exact(other) || is_beyond)
-                    .checked_shl(other as u32)
-                    .unwrap_or(0);
+            let may_have_voted = match member.config_usage.reports_votes {
+                true => !self.is_exact(other) || is_beyond,
+                false => promisers.unbounded_shr(other as u32) & 1 == 1,
+            };
+            nodes |= u64::from(may_have_voted).unbounded_shl(other as u32);
         }
         let own = |votes: &&CandidateVotes| votes.term == term && votes.candidate == record.node;
         nodes |= self.configs.votes.iter().rev().find(own).map_or(0, |votes| votes.voters);
         let votes_unknown = term <= self.configs.votes_unrecorded_until || self.nodes.len() > 64;
         let is_quorum = match fixed {
             Some(_) => config.is_quorum(NodeSet(nodes)),
+            None if self.is_by_slot => self.any_quorum_between(0, u64::MAX, nodes),
             None => self.any_quorum_between(usage.index_at_term, now, nodes),
         };
         if votes_unknown || is_quorum {

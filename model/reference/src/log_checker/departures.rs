@@ -1,4 +1,4 @@
-//! Finds the steps that Raft forbids, but that another correct protocol may take. They cause warnings, not failures.
+//! Finds the steps that Raft forbids, but that another correct protocol may take. They fail a check that declares Raft.
 //!
 //! A node may report the facts of one event in any order that the reference model accepts. So a suspicion is judged only
 //! when the time of the facts moves on.
@@ -6,6 +6,7 @@
 use super::FastLogChecker;
 use crate::clause::SkippedClauses;
 use crate::fact::{Entry, Fact, FactRecord};
+use crate::protocol::Protocol;
 use schism_history::id::NodeId;
 use schism_history::time::Time;
 
@@ -68,6 +69,8 @@ pub struct Departures {
     pub found: Vec<(FactRecord, Departure)>,
     /// The kinds for which the facts had a step to check.
     pub checked: Vec<DepartureKind>,
+    /// The protocol that was declared.
+    pub protocol: Option<Protocol>,
 }
 
 /// Reads the facts of one log. `checker` has seen no fact yet.
@@ -84,7 +87,7 @@ pub fn find_departures(checker: FastLogChecker, facts: &[FactRecord]) -> Departu
         instant.iter().for_each(|record| finder.read(record));
         finder.judge_suspicions();
     }
-    finder.result
+    Departures { protocol: finder.checker.protocol, ..finder.result }
 }
 
 #[derive(Clone, Copy, Default)]

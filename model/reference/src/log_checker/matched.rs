@@ -27,7 +27,7 @@ impl<K: ListKind> LogChecker<K> {
             || self.entries.is_empty()
             || leader.log.is_unknown(index)
             || member.log.was_unknown(index)
-            || self.snapshots.iter().any(|snapshot| snapshot.index >= index)
+            || self.snapshots.last().is_some_and(|snapshot| snapshot.index >= index)
         {
             return Ok(());
         }

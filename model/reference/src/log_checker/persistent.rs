@@ -43,6 +43,12 @@ pub trait GrowableList<T>: Clone + Debug + Default + IndexMut<usize, Output = T>
         self.get(self.len().wrapping_sub(1))
     }
 
+    /// The start of the longest suffix whose items all satisfy `is_later`. It finds a recent item of a sorted list quickly.
+    #[inline]
+    fn position_from_end(&self, is_later: impl Fn(&T) -> bool) -> usize {
+        self.iter().rposition(|item| !is_later(item)).map_or(0, |earlier| earlier + 1)
+    }
+
     /// Appends copies of `item` until the list has `len` items.
     #[inline]
     fn grow_to(&mut self, len: usize, item: &T)

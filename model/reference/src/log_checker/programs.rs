@@ -80,6 +80,11 @@ impl<K: ListKind> LogChecker<K> {
                 && one.request.zip(other.request).is_none_or(|(one, other)| one == other)
     }
 
+    /// Whether any node has lost its data.
+    pub(super) fn has_replaced_node(&self) -> bool {
+        self.programs.iter().any(|program| program.was_replaced)
+    }
+
     pub(super) fn set_accuracy(&mut self, node: usize, accuracy: Accuracy, is_replaced: bool) {
         self.programs.grow_to(self.nodes.len(), &ProgramRecord::default());
         self.programs[node].accuracy = Some(accuracy);
@@ -109,6 +114,7 @@ impl<K: ListKind> LogChecker<K> {
         let member = &mut self.nodes[node];
         if is_logged {
             (member.highest_term, member.vote, member.vote_reported) = (0, None, false);
+            member.votes.newest = None;
         }
         let granted = self.programs[node].granted.filter(|vote| vote.incarnation < incarnation);
         if let Some(GrantedVote { term, candidate, time, incarnation }) = granted

@@ -1,6 +1,7 @@
 //! Tests for each clause the shortest run that breaks it, and a similar one that does not.
 
 mod random_runs;
+mod slots;
 mod small_raft;
 
 use super::super::clause::{Clause, Contradiction, Refusal};
@@ -486,7 +487,7 @@ fn a_commit_reported_first_by_a_follower_may_use_any_configuration() {
     facts.truncate(facts.len() - 2);
     let (second, commits) = ((N2, appended(1, 1, 0)), (N2, Committed { index: 1 }));
     accepted(&followed_by(facts.clone(), &[second, commits]));
-    let too_few = Contradiction::Voters { entry: None, holders: 0, index: 0, config: three };
+    let too_few = Contradiction::Voters { entry: None, holders: 1, index: 0, config: three };
     refused(
         &followed_by(facts, &[(N3, Committed { index: 1 })]),
         Clause::CommitNeedsQuorum,

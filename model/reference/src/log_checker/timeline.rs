@@ -8,6 +8,7 @@ use super::persistent::{GrowableList, ListKind};
 use super::{LogChecker, NodeRecord, PersistentLogChecker};
 use crate::clause::Refusal;
 use crate::fact::FactRecord;
+use crate::protocol::Protocol;
 use schism_history::id::NodeId;
 use schism_history::internal::hasher::StableHasher;
 use std::fmt::Write;
@@ -23,12 +24,12 @@ pub struct Timeline {
 }
 
 impl Timeline {
-    /// Processes the facts of a run in a cluster of `nodes` nodes.
+    /// Processes the facts of a run in a cluster of `nodes` nodes, with the protocol that its check declares.
     // The caller's crate compiles an inlined function, so `report` can compile this one without optimisation.
     #[inline]
     #[must_use]
-    pub fn from_facts(nodes: u32, facts: &[FactRecord]) -> Timeline {
-        let mut states = vec![PersistentLogChecker::new(nodes)];
+    pub fn from_facts(nodes: u32, protocol: Option<Protocol>, facts: &[FactRecord]) -> Timeline {
+        let mut states = vec![PersistentLogChecker::new(nodes).with_protocol(protocol)];
         for record in facts {
             let mut next = states[states.len() - 1].clone();
             if let Err(refusal) = next.check_fact(record) {
@@ -91,6 +92,12 @@ impl<K: ListKind> LogChecker<K> {
         snapshots.sort_unstable();
         snapshots.hash(&mut hasher);
         self.gaps.iter().for_each(|gap| gap.indexes.hash(&mut hasher));
+        for choice in self.chosen.iter() {
+            choice.map(|it| (it.value, it.epoch)).hash(&mut hasher);
+        }
+        self.quorums.all.iter().for_each(|it| it.0.hash(&mut hasher));
+        (self.quorums.has_changed, self.protocol, self.is_by_slot).hash(&mut hasher);
+        self.owners.hash_into(&mut hasher);
         hasher.finish()
     }
 
@@ -106,6 +113,13 @@ impl<K: ListKind> LogChecker<K> {
             self.term_of(member.log.id_at(index)).hash(hasher);
         }
         member.config_usage.hash_into(hasher);
+        let votes = &member.votes;
+        (votes.is_recovering, votes.listed_after, votes.newest.map(|it| it.entry.term))
+            .hash(hasher);
+        for vote in votes.slots.iter() {
+            (self.term_of(vote.id), votes.is_recovering && votes.is_confirmed(vote)).hash(hasher);
+        }
+        member.quorums.map(|(quorums, incarnation)| (quorums, restarted(incarnation))).hash(hasher);
     }
 
     /// The term and digest of an entry, the term of the entry before it, and the nodes that had it.
@@ -136,7 +150,7 @@ impl<K: ListKind> LogChecker<K> {
         if member.is_leader() {
             text.push_str(", leads");
         }
-        if self.reports_log(node.index()) {
+        if self.reports_log(node.index()) && !self.is_by_slot {
             let _ = write!(text, ", log {}", self.describe_log(&member.log));
         }
         if let Some(commit) = member.commit {

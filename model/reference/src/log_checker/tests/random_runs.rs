@@ -85,6 +85,7 @@ fn kind(fact: &Fact) -> u32 {
         | Fact::Custom { .. } => unreachable!("nobody asked for details"),
         Fact::Member(_) => unreachable!("a log has no such members"),
         Fact::VoteGranted { .. } | Fact::Program { .. } => unreachable!("these are no programs"),
+        _ => unreachable!("they keep logs, and declare nothing"),
     }
 }
 
@@ -159,7 +160,7 @@ fn persistent_and_plain_lists_give_the_same_results() {
         for (facts, (state, digest)) in saved.iter().enumerate() {
             assert_eq!(state.digest(), *digest, "seed {seed}, after {facts} facts");
         }
-        let timeline = Timeline::from_facts(nodes as u32, &cluster.facts);
+        let timeline = Timeline::from_facts(nodes as u32, None, &cluster.facts);
         for (facts, (_, digest)) in saved.iter().enumerate() {
             assert_eq!(timeline.after(facts).digest(), *digest, "seed {seed}");
         }
