@@ -429,6 +429,11 @@ impl SystemKeys {
         promise.map_err(|error| invalid("promise", error))
     }
 
+    fn protocol(&self) -> Result<Option<schism_reference::Protocol>, KeyErrors> {
+        let protocol = self.protocol.as_deref().map(str::parse).transpose();
+        protocol.map_err(|error: String| invalid("protocol", error))
+    }
+
     fn skipped_clauses(&self) -> Result<Vec<Clause>, KeyErrors> {
         let names = self.skip_clauses.iter().flatten();
         names

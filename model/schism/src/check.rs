@@ -30,7 +30,7 @@ use schism_recording::account::Escape;
 use schism_recording::behaviour::Topic;
 use schism_recording::observation::observe;
 use schism_recording::trace::{End, Trace};
-use schism_reference::Clause;
+use schism_reference::{Clause, Protocol};
 use schism_search::generate::OperationSet;
 use schism_search::generate::episodes::Limits;
 use schism_simulator::hosted_node::{self, BootContext, HostedNode};
@@ -123,7 +123,7 @@ pub fn check_on<N: Node>(runner: impl Runner<N> + 'static) -> Check<N> {
 ///   [`availability`](Self::availability), [`eventually_consistent`](Self::eventually_consistent).
 /// - **Properties of nodes:** [`same_state`](Self::same_state), [`agree`](Self::agree),
 ///   [`always`](Self::always), [`reaches`](Self::reaches), [`refines`](Self::refines),
-///   [`property`](Self::property), [`skip_clause`](Self::skip_clause).
+///   [`property`](Self::property), [`protocol`](Self::protocol), [`skip_clause`](Self::skip_clause).
 /// - **The cases:** [`nodes`](Self::nodes), [`clients`](Self::clients), [`sticky_clients`](Self::sticky_clients),
 ///   [`operations`](Self::operations), [`faults`](Self::faults), [`timing`](Self::timing),
 ///   [`warm_up`](Self::warm_up), [`longest_timeout`](Self::longest_timeout).
@@ -330,6 +330,14 @@ impl<N: Node> Check<N> {
     /// Adds a property that ignores the values which clients get.
     fn node_property(mut self, property: impl Property<N> + 'static) -> Check<N> {
         self.subject.add(Arc::new(property));
+        self
+    }
+
+    /// Declares the protocol whose [facts](crate::fact) the nodes report. Its own rules then fail the check, and those of
+    /// other protocols do not apply. Without a declaration, facts that only some protocols allow make the check
+    /// inconclusive. [`DurableLog`](crate::durable_log::DurableLog) declares Raft unless you name another.
+    pub fn protocol(mut self, protocol: Protocol) -> Check<N> {
+        self.subject.declare_protocol(protocol);
         self
     }
 

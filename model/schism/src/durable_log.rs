@@ -16,6 +16,8 @@
 //! }
 //! ```
 //!
+//! The log declares the protocol Raft. Call [`Check::protocol`](crate::Check::protocol) if yours is another.
+//!
 //! The log cannot see elections, commits and applied entries, so tell it about them with its `report_` methods.
 //! `schism docs facts#report-facts-from-rust` explains that, and links to a complete adapter.
 
@@ -31,7 +33,7 @@ pub use contents::Contents;
 pub use format::{Entry, LogFormat, Plain, Position, Snapshot, SnapshotSummary};
 
 use crate::fact::{self, Config};
-use crate::{Fact, Io, Node, NodeId, SyncToken};
+use crate::{Fact, Io, Node, NodeId, Protocol, SyncToken};
 
 /// The part of a node's state that is not in its log.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
@@ -361,6 +363,7 @@ impl<F: LogFormat> DurableLog<F> {
 
     /// The second part of [`DurableLog::open`], for a state machine that has applied the entries up to `applied`.
     pub fn report_start<N: Node>(&mut self, applied: u64, io: &mut Io<N>) {
+        io.record_fact(Fact::Protocol(Protocol::Raft));
         io.record_fact(Fact::Booted { applied, log_last: self.last_index() });
         if self.initial_config.is_none() {
             io.record_fact(Fact::FixedMembers);

@@ -13,6 +13,10 @@
 //! [`Fact::Booted`]. The log and the snapshot are repeated because a crash can fall between a write
 //! and its fact: only the node knows what its disk kept.
 //!
+//! A protocol that agrees on each slot separately reports [`Fact::Promised`], [`Fact::Accepted`] and
+//! [`Fact::Chosen`] instead of a log, and a lease is a [`Fact::Owns`]. Declare yours with
+//! [`Check::protocol`](crate::Check::protocol).
+//!
 //! Every kind of fact is optional. A clause that needs a kind which no node reports is not checked.
 //!
 //! Members of a gossip group report [`Fact::Member`] instead.
@@ -21,11 +25,14 @@
 //!
 //! Some kinds are *details*. They do not change the run: crash points do not count them, and the
 //! digest ignores them. The reference model checks [`Fact::Truncated`], [`Fact::Matched`],
-//! [`Fact::ChangeProposed`] and [`Fact::FixedMembers`] in every run. The other details are
+//! [`Fact::ChangeProposed`], [`Fact::FixedMembers`], [`Fact::Released`] and [`Fact::Protocol`] in every run.
+//! The other details are
 //! [`Fact::BecameCandidate`], [`Fact::LeaderAppended`], [`Fact::Sent`], [`Fact::Handled`] and
 //! [`Fact::Custom`]. They are needed only to compare a run with a model of the protocol, so report
 //! them only if [`Io::wants_detailed_facts`](crate::Io::wants_detailed_facts) is true.
 
+pub use schism_reference::Protocol;
 pub use schism_reference::fact::{
     Config, Entry, Fact, FactLine, FactRecord, MemberFact, MemberStatus, NodeSet, ProtocolMessage,
+    Quorums,
 };

@@ -108,7 +108,7 @@ pub use schism_history::{error, evidence, history, id, seed, spec, time, verdict
 
 #[doc(inline)]
 pub use check::{Check, check};
-pub use fact::Fact;
+pub use fact::{Fact, Protocol};
 #[doc(inline)]
 pub use fault::Nemesis;
 pub use judge::Property;

@@ -132,6 +132,8 @@ struct TimeOffsets {
     lead: Nanoseconds,
     /// See [`NodeMachine::offset_wall_clock`].
     wall_offset: Nanoseconds,
+    /// The date at the time 0, in seconds since 1970.
+    date: u64,
 }
 
 /// The machine of one life of a node. Its methods end the run by a panic, which the simulator catches.
@@ -328,6 +330,7 @@ impl NodeMachine {
                 start_time: 1000 * Nanoseconds::from(id.0) + io.seed() % 1000,
                 lead: 0,
                 wall_offset: 0,
+                date: boot.date.unwrap_or(schism_linux_types::START_DATE),
             },
             restart_after: None,
             slowed_computation: None,
@@ -527,6 +530,7 @@ impl NodeMachine {
                 }
                 Output::Facts(bytes) if bytes.is_empty() => program.note_fact_file(),
                 Output::Facts(bytes) => {
+                    io.host.facts.date = self.offsets.date;
                     self.facts.append(&bytes).into_iter().for_each(|it| io.report_fact(it));
                 }
                 Output::File(effect) => self.disk.mirror(&effect, io),

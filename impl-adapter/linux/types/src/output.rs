@@ -29,8 +29,12 @@ pub fn fact_of_object(
     // The parser has rounded it, so different digests could look equal.
     let is_rounded =
         |value: &Value| value.is_f64() && value.as_f64().is_some_and(|it| it.abs() > 9e15);
-    if members.iter().any(|(key, value)| key.eq_ignore_ascii_case("digest") && is_rounded(value)) {
-        return Err(("a `digest` of more than 64 bits must be a text", text));
+    let has_value = ["accepted", "chosen"].contains(&&*name);
+    let is_digest = |key: &str| {
+        key.eq_ignore_ascii_case("digest") || has_value && key.eq_ignore_ascii_case("value")
+    };
+    if members.iter().any(|(key, value)| is_digest(key) && is_rounded(value)) {
+        return Err(("a digest of more than 64 bits must be a text", text));
     }
     let field = |value| match value {
         Value::Null => Field::Null,

@@ -232,6 +232,9 @@ fn check_of<W: Workload>(
         .skipped_clauses
         .iter()
         .fold(new, |new, clause| new.skip_clause(clause.name()));
+    if let Some(protocol) = system.claims.protocol {
+        new = new.protocol(protocol);
+    }
     if system.clients.are_sticky {
         new = new.sticky_clients();
     }

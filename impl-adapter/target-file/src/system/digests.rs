@@ -17,7 +17,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::SystemTime;
 
 /// The keys that change no service, besides those that begin with `client` or `judge`.
-const CHECK_KEYS: [&str; 27] = [
+const CHECK_KEYS: [&str; 28] = [
     "available",
     "description",
     "digest",
@@ -37,6 +37,7 @@ const CHECK_KEYS: [&str; 27] = [
     "operations",
     "probe",
     "promise",
+    "protocol",
     "requests",
     "settle",
     "skip-clauses",

@@ -53,13 +53,21 @@ fn compile(text: &str) -> Result<Regex, regex::Error> {
     Ok(compiled[text].clone())
 }
 
+fn group_names(pattern: &Regex) -> Vec<&str> {
+    pattern.capture_names().flatten().collect()
+}
+
 /// Checks an entry of `[facts]`. Returns the name of its fact, and its patterns as an array.
 pub(super) fn read_entry(
     written: &str,
     value: toml::Value,
 ) -> Result<(String, toml::Value), String> {
     let usual = written.trim().to_lowercase().replace('_', "-");
-    let known = ReportedFact::known().find(|(name, ..)| *name == usual);
+    let first = value.as_array().map_or(Some(&value), |patterns| patterns.first());
+    let known = match first.and_then(toml::Value::as_str).and_then(|text| compile(text).ok()) {
+        Some(pattern) => ReportedFact::define(&usual, group_names(&pattern).into_iter(), true),
+        None => ReportedFact::known().find(|(name, ..)| *name == usual),
+    };
     let name = known.map_or(written, |(name, ..)| name);
     if name.is_empty() || name.contains(|c: char| c.is_whitespace() || c == '.') {
         return Err("the name of a fact is one word".to_owned());
@@ -78,7 +86,7 @@ pub(super) fn read_entry(
                 text.escape_debug()
             ));
         }
-        let groups: Vec<&str> = pattern.capture_names().flatten().collect();
+        let groups = group_names(&pattern);
         let Some((_, required, optional)) = known else { continue };
         let fields = [required, optional].concat();
         if let Some(group) = groups.iter().find(|group| !fields.contains(group)) {
@@ -110,7 +118,11 @@ impl FactPatterns {
 
     /// Whether the reference model gets facts from them.
     pub fn are_judged(&self) -> bool {
-        self.texts.iter().any(|(name, _)| ReportedFact::is_judged(name))
+        self.texts.iter().any(|(name, text)| {
+            let pattern = compile(text).expect("`read_entry` has compiled it");
+            ReportedFact::define(name, group_names(&pattern).into_iter(), true)
+                .is_some_and(ReportedFact::is_judged)
+        })
     }
 
     /// Whether a pattern for `elected` captures the name of a replication group.

@@ -8,6 +8,7 @@ use crate::faults::NetworkKind;
 use crate::template;
 use Kind::*;
 use Scope::*;
+use schism_reference::Protocol;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -240,6 +241,8 @@ keys! { SYSTEM_KEYS, SystemKeys {
     /// The timing parameters of a [gossip protocol](facts.md#membership), from which Schism derives deadlines for
     /// failure detection.
     membership: Option<MembershipKeys> = Record(&MEMBERSHIP_KEYS), System;
+    /// The [protocol](protocols.md) whose facts the nodes report. Its own rules then fail the check.
+    protocol: Option<String> = Choice(Protocol::ALL.iter().map(|it| it.name()).collect()), System;
     /// The [rules about facts](facts.md#turn-a-clause-off) that Schism should not check, such as `["a vote
     /// never changes"]`.
     skip_clauses: Option<Vec<String>> = Lines, System;

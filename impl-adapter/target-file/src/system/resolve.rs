@@ -189,6 +189,7 @@ impl Topology {
                 availability: errors.or_default(file.availability()),
                 warning_levels: errors.or_default(warning_levels(&file.warnings, promise)),
                 membership: errors.or_default(file.membership()),
+                protocol: errors.or_default(file.protocol()),
                 skipped_clauses: errors.or_default(file.skipped_clauses()),
             },
             path: of_clients.search_path(),

@@ -93,6 +93,7 @@ pub struct Claims {
     pub promise: Promise,
     pub judge: Option<JudgeCommand>,
     pub membership: Option<MembershipClaim>,
+    pub protocol: Option<schism_reference::Protocol>,
     pub skipped_clauses: Vec<schism_reference::Clause>,
     pub survives: Nemesis,
     pub availability: Option<Availability>,

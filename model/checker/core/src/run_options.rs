@@ -14,6 +14,8 @@ pub struct RunOptions {
     /// How the check treats a follower that needs a new write to catch up. If it allows that, the first write of the
     /// quiesce phase does not wait for the followers.
     pub stuck_followers: WarningLevel,
+    /// The protocol that the check declares.
+    pub protocol: Option<schism_reference::Protocol>,
     /// Whether the run goes on in a livelock, because it replays a failure of another kind.
     pub waits_out_livelocks: bool,
     /// Whether this is a replay, or the run that a report describes.

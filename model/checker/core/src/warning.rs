@@ -3,6 +3,7 @@
 use schism_history::error::Error;
 use schism_history::id::NodeId;
 use schism_history::time::Time;
+use schism_reference::Protocol;
 use std::fmt;
 use std::str::FromStr;
 
@@ -111,6 +112,15 @@ impl WarningKind {
         )
     }
 
+    /// Whether a protocol forbids what this kind is about.
+    pub const fn is_forbidden_by(self, protocol: Protocol) -> bool {
+        match self {
+            // Any proposer with a request may take over, and so may any node that asks for a lease.
+            WarningKind::UnstableLeader => !matches!(protocol, Protocol::Paxos | Protocol::Lease),
+            _ => self.is_about_protocol() && matches!(protocol, Protocol::Raft),
+        }
+    }
+
     pub const fn is_leak(self) -> bool {
         use WarningKind::{DescriptorLeak, FileLeak, MemoryLeak, ThreadLeak};
         matches!(self, DescriptorLeak | ThreadLeak | MemoryLeak | FileLeak)
@@ -153,8 +163,12 @@ pub enum WarningLevel {
 /// How much an occurrence of a warning shows.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Weight {
+    /// The declared protocol allows it.
+    Allowed,
     /// A correct system can do the same.
     Harmless,
+    /// It is a bug in some protocols, and none is declared.
+    Undeclared,
     /// It is a bug unless it ends by itself, which a longer run can show.
     Suspicion,
     /// It is a bug if it also occurs without faults.
@@ -247,6 +261,17 @@ impl Warning {
     #[must_use]
     pub fn with_weight(self, weight: Weight) -> Warning {
         Warning { weight, ..self }
+    }
+
+    /// Weighs a warning about a rule of some protocols by the one that is declared.
+    #[must_use]
+    pub fn under(self, protocol: Option<Protocol>) -> Warning {
+        let weight = match protocol {
+            Some(protocol) if self.kind.is_forbidden_by(protocol) => Weight::Proof,
+            Some(_) => Weight::Allowed,
+            None => Weight::Undeclared,
+        };
+        self.with_weight(weight)
     }
 
     /// Whether both have the same kind and cause.

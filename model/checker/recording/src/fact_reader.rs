@@ -19,7 +19,8 @@ use schism_history::history::History;
 use schism_history::id::{NodeId, RequestId};
 use schism_history::spec::Spec;
 use schism_reference::fact::{
-    Accuracy, Config, Entry, Fact, Field, MemberFact, NodeSet, ReportedFact,
+    Accuracy, Config, Definition, Entry, Fact, Field, MemberFact, NodeSet, Quorums, ReportedFact,
+    is_key,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,6 +46,8 @@ pub struct FactReader {
     group: GroupName,
     unknown_names: BTreeSet<String>,
     own_facts: BTreeSet<&'static str>,
+    /// The names of the reference model's facts that lines have had.
+    known_facts: BTreeSet<&'static str>,
     /// The things that the account already names as left out.
     left_out: BTreeSet<String>,
     /// The index of the operation with each text; `None` if several have it.
@@ -166,6 +169,7 @@ impl FactReader {
             group: None,
             unknown_names: BTreeSet::new(),
             own_facts: BTreeSet::new(),
+            known_facts: BTreeSet::new(),
             left_out: BTreeSet::new(),
             requests: BTreeMap::new(),
             operations: 0,
@@ -273,10 +277,14 @@ impl FactReader {
         line: &ReportedFact,
         record: &mut Record<'_, S>,
     ) -> Result<Reading, String> {
-        self.note_unused_parts(line, record.remarks);
-        self.group = self.group_of(id, line)?;
+        let definition = self.define(line)?;
+        if let Some(definition) = definition {
+            self.note_unused_parts(line, definition, record.remarks);
+        }
+        let has_group = definition.is_some_and(|(.., optional)| optional.contains(&"group"));
+        self.group = if has_group { self.group_of(id, line)? } else { None };
         let (is_judged, old_role) =
-            (ReportedFact::is_judged(&line.name), self.role_in(id, self.group));
+            (definition.is_some_and(ReportedFact::is_judged), self.role_in(id, self.group));
         let node = &mut self.nodes[id.index()];
         let source = if line.is_logged { &mut node.of_log } else { &mut node.of_file };
         match &*line.name {
@@ -288,8 +296,11 @@ impl FactReader {
             [node.of_file, node.of_log].into_iter().flatten().fold(self.accuracy_max, Ord::min);
         let waiting = self.replica(id).life.waiting.take_if(|_| is_judged);
         let mut facts = Vec::new();
-        for line in waiting.iter().chain([line]) {
+        for line in waiting.iter().chain(definition.and(Some(line))) {
             facts.extend(self.translate(id, line, record)?);
+        }
+        if definition.is_none() {
+            facts.push(self.custom_fact(line)?);
         }
         let replica = self.replica(id);
         let accuracy = if replica.life.has_gap { limit.min(Accuracy::Durable) } else { limit };
@@ -304,12 +315,25 @@ impl FactReader {
         Ok(reading)
     }
 
-    /// The replication group of a line. Facts about members and the user's own have none.
-    fn group_of(&mut self, id: NodeId, line: &ReportedFact) -> Result<GroupName, String> {
-        if !ReportedFact::known().any(|known| known.0 == line.name && known.2.contains(&"group")) {
-            return Ok(None);
+    /// See [`ReportedFact::define`]. A name has one meaning in a run, or a misspelled field would leave a gap.
+    fn define(&mut self, line: &ReportedFact) -> Result<Option<Definition>, String> {
+        let (name, definition) = (&*line.name, line.definition());
+        let is_mixed = match definition {
+            Some((name, ..)) => self.known_facts.insert(name) && self.own_facts.contains(name),
+            None => self.known_facts.contains(name),
+        };
+        match is_mixed {
+            true => Err(format!("only some lines have the fields of the fact `{name}`")),
+            false => Ok(definition),
         }
-        let written = Fields(&line.fields).optional("group", Fields::text)?.map(str::trim);
+    }
+
+    /// The replication group of a line. A resource is one.
+    fn group_of(&mut self, id: NodeId, line: &ReportedFact) -> Result<GroupName, String> {
+        let text = |key| Fields(&line.fields).optional(key, Fields::text);
+        let has_resource = ["promised", "accepted", "owns", "released"].contains(&&*line.name);
+        let resource = if has_resource { text("resource")? } else { None };
+        let written = resource.or(text("group")?).map(str::trim);
         let Some(written) = written.filter(|name| !name.is_empty()) else {
             return Ok(self.nodes[id.index()].default_group);
         };
@@ -325,19 +349,18 @@ impl FactReader {
     }
 
     /// Lets a pass name the fields that mean nothing, and a promise that the kind of time cannot use.
-    fn note_unused_parts(&mut self, line: &ReportedFact, remarks: &mut Remarks) {
-        let name = &line.name;
+    fn note_unused_parts(
+        &mut self,
+        line: &ReportedFact,
+        (name, required, optional): Definition,
+        remarks: &mut Remarks,
+    ) {
         if name == "exact" && self.accuracy_max < Accuracy::Exact {
             let sentence =
                 "the clauses that need `exact`, since only virtual time orders all facts";
             self.leave_out(UNUSED_EXACT, sentence.to_owned(), remarks);
         }
-        let Some((_, required, optional)) = ReportedFact::known().find(|known| known.0 == name)
-        else {
-            return;
-        };
-        let is_known =
-            |key: &str| required.iter().chain(optional).any(|it| fields::is_key(key, it));
+        let is_known = |key: &str| required.iter().chain(optional).any(|it| is_key(key, it));
         for (key, _) in line.fields.iter().filter(|(key, _)| !is_known(key)) {
             let key = shorten(key);
             let sentence = format!("the field `{key}`, which the fact `{name}` does not have");
@@ -402,6 +425,7 @@ impl FactReader {
                 entry: self.entry(fields, record.history)?,
                 effective: fields.optional("effective", Fields::flag)?.unwrap_or(true),
             }),
+            "quorums" => self.quorums(id, fields, record.remarks)?,
             "configured" => self.configuration(id, line, record.remarks)?,
             "snapshot" => {
                 let Entry { term, digest, .. } = self.entry(fields, record.history)?;
@@ -417,10 +441,7 @@ impl FactReader {
                     Fact::Member(MemberFact::Believes { of, generation, standing, incarnation })
                 })
             }
-            name => Some(match fields.member_fact(name)? {
-                Some(fact) => Fact::Member(fact),
-                None => self.custom_fact(line)?,
-            }),
+            name => fields.slot_fact(name)?.or(fields.member_fact(name)?.map(Fact::Member)),
         })
     }
 
@@ -550,6 +571,26 @@ impl FactReader {
         Ok(Some(Fact::Configured { index, config: Config { voters, outgoing, learners } }))
     }
 
+    fn quorums(
+        &mut self,
+        id: NodeId,
+        fields: Fields<'_>,
+        remarks: &mut Remarks,
+    ) -> Result<Option<Fact>, String> {
+        let names = fields.list("voters").into_iter();
+        let Some(voters) = names.map(|name| self.needed_node(id, name, remarks)).collect() else {
+            return Ok(None);
+        };
+        let usual = Quorums::majorities(voters);
+        let size = |key: &str, usual: u32| {
+            let size = fields.optional(key, Fields::number)?.unwrap_or(usual.into());
+            let size = u32::try_from(size).ok().filter(|size| (1..=voters.len()).contains(size));
+            size.ok_or_else(|| format!("`{key}` must be between 1 and the number of voters"))
+        };
+        let (elect, commit) = (size("elect", usual.elect)?, size("commit", usual.commit)?);
+        Ok(Some(Fact::Quorums(Quorums { voters, elect, commit })))
+    }
+
     fn entry<S: Spec>(
         &mut self,
         fields: Fields<'_>,
@@ -564,7 +605,7 @@ impl FactReader {
             );
             request = *self.entries.entry(key).or_insert(now);
         }
-        Ok(Entry { term, digest: fields.digest(), request })
+        Ok(Entry { term, digest: fields.digest("digest"), request })
     }
 
     /// The only operation with this text.

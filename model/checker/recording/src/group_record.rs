@@ -11,6 +11,7 @@ use schism_core::schedule::is_role;
 use schism_history::history::Moment;
 use schism_history::id::NodeId;
 use schism_history::time::Time;
+use schism_reference::Protocol;
 use schism_reference::fact::{Config, Fact, FactRecord, NodeSet};
 use std::collections::BTreeMap;
 
@@ -64,6 +65,8 @@ impl GroupRecord {
 pub struct Groups {
     /// In the order of their first reports.
     pub all: Vec<GroupRecord>,
+    /// The protocol that the check declares for all logs, also for the one without a group.
+    pub protocol: Option<Protocol>,
     positions: BTreeMap<&'static str, usize>,
     /// The nodes that have been leader, follower or candidate without a group.
     with_plain_role: NodeSet,
@@ -221,7 +224,7 @@ impl<N: Node> Trace<N> {
     /// Takes over the groups of the setup. Their reports so far get the time 0.
     pub fn continue_groups(&mut self, mut groups: Groups) {
         for group in &mut groups.all {
-            group.facts.iter_mut().for_each(|record| record.time = Time::ZERO);
+            group.facts.iter_mut().for_each(FactRecord::restart_time);
             for (at, _, role) in &mut group.roles {
                 at.time = Time::ZERO;
                 self.record_group_role(group.name, *role);

@@ -4,7 +4,7 @@
 use crate::explain::failure_context::FailureContext;
 use crate::explain::{self, NextCommands, Report};
 use crate::html_report::{self, Article};
-use schism_reference::fact::FactRecord;
+use schism_properties::judge::replication::Log;
 use schism_reference::internal::Timeline;
 use schism_search::any_node::AnyNode;
 use schism_search::counterexample::DecisiveMoment;
@@ -29,6 +29,6 @@ pub fn failure_article(
 }
 
 /// See [`Timeline::from_facts`].
-pub fn reference_timeline(nodes: u32, facts: &[FactRecord]) -> Timeline {
-    Timeline::from_facts(nodes, facts)
+pub fn reference_timeline(nodes: u32, log: Log<'_>) -> Timeline {
+    Timeline::from_facts(nodes, log.protocol, log.facts)
 }

@@ -18,7 +18,7 @@ use schism_history::time::Time;
 use schism_recording::behaviour::BehaviourRecorder;
 use schism_recording::landmark::Cause;
 use schism_recording::trace::{End, EventKind, Trace};
-use schism_reference::fact::Fact;
+use schism_reference::fact::{Fact, FactRecord};
 use std::time::Duration;
 
 /// The bits of a schedule's seed that have no part in the set-up. Runs that differ only in them and in their
@@ -334,7 +334,7 @@ impl<N: Node> Simulator<'_, N> {
         self.trace.gauges.records.iter_mut().for_each(|record| record.at.time = Time::ZERO);
         self.trace.facts = old.facts;
         self.trace.facts.retain(|record| !matches!(record.fact, Fact::Acked { .. }));
-        self.trace.facts.iter_mut().for_each(|record| record.time = Time::ZERO);
+        self.trace.facts.iter_mut().for_each(FactRecord::restart_time);
         self.trace.remarks.fact_lines = old.remarks.fact_lines;
         self.trace.remarks.fact_lines.iter_mut().for_each(|line| line.time = Time::ZERO);
         self.trace.continue_groups(old.remarks.groups);

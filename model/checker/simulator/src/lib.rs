@@ -59,6 +59,7 @@ pub mod hosted_node;
 mod injection_points;
 mod inspection;
 mod invariants;
+mod leases;
 mod link_state;
 mod livelock;
 mod log_capture;
@@ -175,6 +176,7 @@ impl<'a, N: Node> Nodes<'a, N> {
 
     fn simulator(self, schedule: &'a Schedule<Op<N>>, recording: Recording) -> Simulator<'a, N> {
         let mut simulator = Simulator::new(schedule, self.boot, recording);
+        simulator.trace.remarks.groups.protocol = self.options.protocol;
         simulator.environment.harness = self.harness;
         simulator.environment.lag_tolerant = self.lag_tolerant;
         simulator.environment.operator = self.harness.and_then(Harness::operator);

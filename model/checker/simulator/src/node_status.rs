@@ -121,6 +121,10 @@ impl<N: Node> Simulator<'_, N> {
     #[cold]
     pub(super) fn report_in_group(&mut self, id: NodeId, group: &str, report: GroupReport) {
         let (cause, events) = (self.order, self.trace.events.len());
+        let report = match report {
+            GroupReport::Fact(fact) => GroupReport::Fact(self.note_lease(id, Some(group), fact)),
+            other => other,
+        };
         match report {
             GroupReport::Fact(Fact::Program { .. }) => {}
             GroupReport::Fact(fact) if !fact.is_detail() => {
@@ -147,7 +151,7 @@ impl<N: Node> Simulator<'_, N> {
     /// Records a fact as an event of its own.
     #[inline]
     pub(super) fn record_event_of_fact(&mut self, node: NodeId, fact: Fact) -> FactRecord {
-        let cause = self.order;
+        let (cause, fact) = (self.order, self.note_lease(node, None, fact));
         self.order += 1;
         std::hash::Hash::hash(&fact, &mut self.recorders.digest);
         let record = self.push_fact(node, fact);

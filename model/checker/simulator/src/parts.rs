@@ -119,6 +119,8 @@ pub(crate) struct Recorders {
     /// Whether any node has reported which members it knows.
     pub(crate) reports_members: bool,
     pub(crate) configurations: Configurations,
+    /// The nodes that have reported the end of a lease, each with its group.
+    pub(crate) owners: BTreeSet<(NodeId, Option<String>)>,
     /// `None` until a program reports a fact.
     pub(crate) fact_reader: Option<Box<schism_recording::fact_reader::FactReader>>,
     pub(crate) behaviours: BehaviourRecorder,
@@ -198,6 +200,7 @@ impl Recorders {
             digest: StableHasher::new(0),
             log_capture: recording.events.then(LogCapture::begin),
             reports_members: false,
+            owners: BTreeSet::new(),
             configurations: Configurations::default(),
             fact_reader: None,
             behaviours: BehaviourRecorder::new(schedule.nodes),

@@ -403,6 +403,7 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Queues a node's timers again after its clock has changed.
     pub(crate) fn requeue_timers(&mut self, id: NodeId) {
+        self.end_leases(id);
         let process = self.process(id);
         let incarnation = process.io.incarnation;
         let timers: Vec<_> = process.timers.iter().map(|armed| (armed.id, armed.due)).collect();
@@ -570,6 +571,7 @@ impl<N: Node> Simulator<'_, N> {
             "a supervisor waits to start a node that is up"
         );
         self.end_process(id, cause);
+        self.end_leases(id);
         self.process(id).clear_volatile_state();
         self.recorders.behaviours.end_event(id, Role::NONE, &self.trace);
         self.recorders.timeline.mark_changed();

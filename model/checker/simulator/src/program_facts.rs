@@ -3,6 +3,7 @@
 use super::ending::commit_progress::CommitProgress;
 use super::{Run, Simulator};
 use schism_core::fault::Seen;
+use schism_core::group::GroupReport;
 use schism_core::node::{Node, Role};
 use schism_history::id::NodeId;
 use schism_history::seed::Seed;
@@ -70,13 +71,18 @@ impl<N: Node> Simulator<'_, N> {
         let reader = self.recorders.fact_reader.take();
         let mut reader = reader.unwrap_or_else(|| self.new_fact_reader());
         let record = Record { history: &self.trace.history, remarks: &mut self.trace.remarks };
-        let Reading { facts, of_groups } = reader.read_line(id, line.as_ref(), record);
+        let Reading { mut facts, mut of_groups } = reader.read_line(id, line.as_ref(), record);
         let is_exact = reader.is_exact(id);
         self.recorders.fact_reader = Some(reader);
         let Ok(line) = line else {
             of_groups.into_iter().for_each(|(group, it)| self.report_in_group(id, group, it));
             return facts.into_iter().for_each(|fact| _ = self.push_fact(id, fact));
         };
+        let in_groups = of_groups.iter_mut().filter_map(|(_, report)| match report {
+            GroupReport::Fact(fact) => Some(fact),
+            _ => None,
+        });
+        in_groups.chain(&mut facts).for_each(|fact| self.read_lease_end(id, fact, line.is_logged));
         let cause = Some(self.order);
         self.order += 1;
         line.text.hash(&mut self.recorders.digest);

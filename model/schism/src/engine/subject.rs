@@ -43,14 +43,14 @@ use schism_history::verdict::{Failure, Verdict, Violation};
 use schism_properties::judge::Property;
 use schism_properties::judge::convergence::Converges;
 use schism_properties::judge::expectations::ExpectationsMet;
-use schism_properties::judge::replication::ReferenceWithout;
+use schism_properties::judge::replication::ConfiguredReference;
 use schism_properties::judge::sticky_sessions::with_sticky_sessions;
 use schism_properties::judge::termination::{NoPanic, Terminates};
 use schism_properties::judge::view_properties::Reach;
 use schism_recording::behaviour::Topic;
 use schism_recording::observation::{Observation, observe};
 use schism_recording::trace::{End, Trace};
-use schism_reference::{Clause, SkippedClauses};
+use schism_reference::{Clause, Protocol, SkippedClauses};
 use schism_search::any_node::AnyNode;
 use schism_search::generate::episodes::Limits;
 use schism_search::generate::{OperationSet, Shape};
@@ -77,7 +77,7 @@ pub(crate) enum Judge<N: Node> {
 pub(crate) enum BuiltIn {
     NoPanic,
     Terminates,
-    Reference(ReferenceWithout),
+    Reference(ConfiguredReference),
     ExpectationsMet,
     Converges,
 }
@@ -239,7 +239,7 @@ impl<N: Node> Subject<N> {
             properties: vec![
                 Judge::BuiltIn(BuiltIn::NoPanic),
                 Judge::BuiltIn(BuiltIn::Terminates),
-                Judge::BuiltIn(BuiltIn::Reference(ReferenceWithout::default())),
+                Judge::BuiltIn(BuiltIn::Reference(ConfiguredReference::default())),
                 Judge::BuiltIn(BuiltIn::ExpectationsMet),
                 Judge::BuiltIn(BuiltIn::Converges),
             ],
@@ -393,10 +393,19 @@ impl<N: Node> Subject<N> {
         self.promises.unchecked.leave_out(Topic::Clause, clause.name(), sentence);
     }
 
+    pub(crate) fn declare_protocol(&mut self, protocol: Protocol) {
+        self.options.protocol = Some(protocol);
+        for judge in &mut self.properties {
+            if let Judge::BuiltIn(BuiltIn::Reference(reference)) = judge {
+                reference.protocol = Some(protocol);
+            }
+        }
+    }
+
     fn accept_clause(&mut self, clause: Clause) {
         for judge in &mut self.properties {
             if let Judge::BuiltIn(BuiltIn::Reference(reference)) = judge {
-                reference.0.insert(clause);
+                reference.skipped.insert(clause);
             }
         }
     }
@@ -419,7 +428,7 @@ impl<N: Node> Subject<N> {
 
     pub(crate) fn skipped_clauses(&self) -> SkippedClauses {
         let skipped = self.properties.iter().find_map(|judge| match judge {
-            Judge::BuiltIn(BuiltIn::Reference(reference)) => Some(reference.0),
+            Judge::BuiltIn(BuiltIn::Reference(reference)) => Some(reference.skipped),
             _ => None,
         });
         skipped.unwrap_or_default()
@@ -604,6 +613,9 @@ impl<N: Node> Subject<N> {
                 RunVerdict::Broken(self.with_scope(first, observation))
             }
             (RunVerdict::Held, Some(doubt)) => RunVerdict::Unknown(doubt.clone()),
+            (RunVerdict::Held, None) => {
+                self.doubt_of_protocol(observation).map_or(RunVerdict::Held, RunVerdict::Unknown)
+            }
             (verdict, _) => verdict,
         }
     }

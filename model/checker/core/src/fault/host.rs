@@ -270,6 +270,8 @@ pub struct FactSource {
     pub lacks_plain_role: bool,
     /// The replication group of the program's facts that name none.
     pub default_group: Option<&'static str>,
+    /// The program's wall clock when that of its node shows 0, in seconds since 1970.
+    pub date: u64,
 }
 
 /// A kind of thing that a program does.

@@ -46,9 +46,24 @@ pub fn proven_violation(warning: &Warning, acceptance: &str, end: Time) -> Viola
         WarningKind::Deadlock => "has a deadlock",
         WarningKind::HalfOpen => "keeps waiting on a dead connection",
         WarningKind::Traffic => "keeps sending more messages after a fault",
+        WarningKind::StaleVote => "votes for a candidate with an older log",
+        WarningKind::OldTermCommit => "commits an entry of an earlier term by counting replicas",
+        WarningKind::OverlappingChange => {
+            "begins a membership change before the last one is committed"
+        }
+        WarningKind::StuckFollower => "never learns of a commit",
+        WarningKind::UnstableLeader => "is elected again and again without a fault",
         _ => "leaks a resource at each fault",
     };
-    violation(warning, headline, format!("this is a bug; to accept it, {acceptance}"), end)
+    let reason = match warning.kind {
+        WarningKind::StaleVote => "Raft forbids this (section 5.4.1)",
+        WarningKind::OldTermCommit => "Raft forbids this (section 5.4.2 and figure 8)",
+        WarningKind::OverlappingChange => "Raft forbids this (thesis, section 4.1)",
+        WarningKind::StuckFollower => "Raft's heartbeats carry the commit index (figure 2)",
+        WarningKind::UnstableLeader => "the declared protocol keeps a healthy leader",
+        _ => "this is a bug",
+    };
+    violation(warning, headline, format!("{reason}; to accept it, {acceptance}"), end)
 }
 
 impl<N: Node> Property<N> for DeniedWarning {

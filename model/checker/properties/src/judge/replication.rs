@@ -3,7 +3,7 @@
 
 use super::{Property, join_nodes};
 use logs::logs;
-pub use logs::{Log, first_refusal};
+pub use logs::{Finding, Log, first_refusal};
 use schism_core::node::Node;
 use schism_history::history::{History, Operation};
 use schism_history::id::{NodeId, RequestId};
@@ -14,10 +14,11 @@ use schism_recording::fact_reader::shorten;
 use schism_recording::observation::Observation;
 use schism_reference::fact::{Config, Entry, Fact, FactRecord, NodeSet, come_from_programs};
 use schism_reference::internal::{INDEX_MAX, has_room_for};
-use schism_reference::{Clause, Contradiction, Refusal, SkippedClauses};
-pub use warnings::add_protocol_warnings;
+use schism_reference::{Clause, Contradiction, Protocol, Refusal, SkippedClauses};
+pub use warnings::{add_protocol_warnings, describe_departure};
 
 mod logs;
+mod slots;
 #[cfg(test)]
 mod tests;
 mod warnings;
@@ -43,19 +44,22 @@ impl<N: Node> Property<N> for Reference {
     }
 
     fn has_evidence(&self, observation: &Observation<'_, N>) -> bool {
-        ReferenceWithout::default().has_evidence(observation)
+        ConfiguredReference::default().has_evidence(observation)
     }
 
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
-        ReferenceWithout::default().judge(observation)
+        ConfiguredReference::default().judge(observation)
     }
 }
 
-/// [`Reference`] without the clauses that a check has switched off.
+/// [`Reference`] with the settings of a check.
 #[derive(Clone, Copy, Default)]
-pub struct ReferenceWithout(pub SkippedClauses);
+pub struct ConfiguredReference {
+    pub protocol: Option<Protocol>,
+    pub skipped: SkippedClauses,
+}
 
-impl<N: Node> Property<N> for ReferenceWithout {
+impl<N: Node> Property<N> for ConfiguredReference {
     fn name(&self) -> &str {
         PROPERTY
     }
@@ -73,18 +77,48 @@ impl<N: Node> Property<N> for ReferenceWithout {
                     Fact::Acked { .. } | Fact::Member(_) | Fact::Program { .. }
                 )
         };
-        logs(observation).flat_map(|log| log.facts).any(is_about_log)
+        logs(observation, None).flat_map(|log| log.facts).any(is_about_log)
     }
 
     fn judge(&self, observation: &Observation<'_, N>) -> Verdict {
-        match first_refusal(observation, self.0) {
+        match first_refusal(observation, self.protocol, self.skipped) {
             None if self.has_evidence(observation) => {
                 exceeded_limit(observation).map_or(Verdict::Pass, Verdict::Unknown)
             }
             None => Verdict::Pass,
-            Some((log, refusal)) => Verdict::Fail(violation(observation, log, &refusal)),
+            Some(Finding { log, refusal, allowing }) => {
+                let violation = violation(observation, log, &refusal);
+                if allowing.is_empty() {
+                    return Verdict::Fail(violation);
+                }
+                let evidence = violation.explanation.lines().next().unwrap_or_default();
+                Verdict::Unknown(ask_for_protocol(observation, evidence, |it| {
+                    allowing.contains(&it)
+                }))
+            }
         }
     }
+}
+
+/// Why a run has no verdict, if its facts show something that only some protocols allow. `evidence` is a sentence.
+pub fn ask_for_protocol<N: Node>(
+    observation: &Observation<'_, N>,
+    evidence: &str,
+    allows: impl Fn(Protocol) -> bool,
+) -> String {
+    let (allowing, others): (Vec<Protocol>, Vec<Protocol>) =
+        Protocol::ALL.iter().partition(|it| allows(**it));
+    let names = |all: &[Protocol]| Vec::from_iter(all.iter().map(|it| it.name())).join(", ");
+    let example = others.first().copied().unwrap_or(Protocol::Raft);
+    let line = match observation.remarks.is_some_and(|remarks| remarks.programs.is_some()) {
+        true => format!("`protocol = \"{example}\"` to the target file"),
+        false => format!("`.protocol(Protocol::{example:?})` to the check"),
+    };
+    format!(
+        "{evidence} That is a bug in {}, but not in {}. Declare yours: add, for example, {line}",
+        names(&others),
+        names(&allowing)
+    )
 }
 
 /// Names a limit of the model because of which it has not checked all facts.
@@ -95,7 +129,7 @@ fn exceeded_limit<N: Node>(observation: &Observation<'_, N>) -> Option<String> {
             "quorums are checked for at most 64 nodes, and the cluster has {nodes}"
         ));
     }
-    logs(observation).flat_map(|log| log.facts).find_map(|record| match record.fact {
+    logs(observation, None).flat_map(|log| log.facts).find_map(|record| match record.fact {
         Fact::Appended { index, .. } | Fact::Committed { index } | Fact::Applied { index, .. }
             if index > INDEX_MAX =>
         {
@@ -114,7 +148,8 @@ fn exceeded_limit<N: Node>(observation: &Observation<'_, N>) -> Option<String> {
     })
 }
 
-fn violation<N: Node>(
+/// The report on a refusal.
+pub fn violation<N: Node>(
     observation: &Observation<'_, N>,
     log: Log<'_>,
     refusal: &Refusal,
@@ -155,6 +190,9 @@ fn quote_entries<N: Node>(
     log: Log<'_>,
     refusal: &Refusal,
 ) -> String {
+    if let Some(earlier) = slots::earlier_fact(log.facts, refusal) {
+        return quote_lines(observation, [earlier, &refusal.record]);
+    }
     let (Contradiction::Applied { node, .. }
     | Contradiction::Durable { node, .. }
     | Contradiction::Snapshot { node, .. }) = refusal.contradiction
@@ -172,17 +210,25 @@ fn quote_entries<N: Node>(
             && record.order < refusal.record.order
             && place(record) == place(&refusal.record)
     };
+    quote_lines(observation, log.facts.iter().rfind(is_other).into_iter().chain([&refusal.record]))
+}
+
+fn quote_lines<'a, N: Node>(
+    observation: &Observation<'_, N>,
+    records: impl IntoIterator<Item = &'a FactRecord>,
+) -> String {
     let quote = |record: &FactRecord| {
         let line = observation.fact_lines().iter().rfind(|line| line.order < record.order)?;
-        (line.node == record.node).then(|| format!("\n{}: {}", line.node, shorten(&line.text)))
+        (line.node == record.node).then(|| {
+            format!(
+                "
+{}: {}",
+                line.node,
+                shorten(&line.text)
+            )
+        })
     };
-    log.facts
-        .iter()
-        .rfind(is_other)
-        .into_iter()
-        .chain([&refusal.record])
-        .filter_map(quote)
-        .collect()
+    records.into_iter().filter_map(quote).collect()
 }
 
 /// The log entry in the refused fact.
@@ -198,6 +244,7 @@ fn requests(refusal: &Refusal) -> [Option<RequestId>; 3] {
     let (before, own_entry) = match refusal.contradiction {
         Contradiction::Log { entry, .. }
         | Contradiction::Quorum { entry, .. }
+        | Contradiction::Lacking { entry, .. }
         | Contradiction::Voters { entry, .. } => (entry, None),
         Contradiction::Committed { entry, own_entry, .. }
         | Contradiction::Unstored { entry, own_entry, .. } => (entry, own_entry),
@@ -225,6 +272,10 @@ fn nodes(refusal: &Refusal) -> Vec<NodeId> {
         | Contradiction::Committed { node, .. }
         | Contradiction::Applied { node, .. }
         | Contradiction::Snapshot { node, .. }
+        | Contradiction::Accepted { node, .. }
+        | Contradiction::Chosen { node, .. }
+        | Contradiction::Owner { node, .. }
+        | Contradiction::Disjoint { first: Some((node, _)), .. }
         | Contradiction::Configuration { first: Some((node, _)), .. } => node,
         _ => match refusal.record.fact {
             Fact::VoteGranted { from: other, .. } | Fact::Matched { follower: other, .. } => other,
@@ -283,6 +334,9 @@ impl<S: Spec> RefusalExplainer<'_, S> {
 
     /// The headline for a refusal.
     pub fn headline(&self, refusal: &Refusal) -> String {
+        if let Some((headline, _)) = self.describe_slot_refusal(refusal) {
+            return headline;
+        }
         let (node, about) = (refusal.record.node, entry(refusal));
         let about = about.map(|entry| self.entry(&entry)).unwrap_or_default();
         if let Contradiction::Gap { node, .. } = refusal.contradiction {
@@ -335,6 +389,7 @@ impl<S: Spec> RefusalExplainer<'_, S> {
             (Clause::SnapshotIsApplied, Fact::Snapshot { index, .. }) => {
                 format!("{node} has a wrong snapshot up to index {index}")
             }
+            (Clause::ChosenValueStays, _) => format!("{node} replaced a committed entry"),
             (Clause::TermsNeverFall, _) => format!("the terms in the log of {node} fall"),
             (Clause::MatchedIsStored, Fact::Matched { follower, .. }) => {
                 format!("leader {node} counts an entry that {follower} has not stored")
@@ -345,6 +400,9 @@ impl<S: Spec> RefusalExplainer<'_, S> {
 
     /// Explains why the fact was refused.
     pub fn explain(&self, refusal: &Refusal) -> String {
+        if let Some((_, explanation)) = self.describe_slot_refusal(refusal) {
+            return explanation;
+        }
         let FactRecord { node: reporter, time: now, .. } = refusal.record;
         match (refusal.contradiction, refusal.record.fact) {
             (Contradiction::Leader { node, time }, Fact::Elected { term }) => format!(

@@ -1,7 +1,10 @@
 //! Reads the fields of a reported fact. Each error names the field and what it needs.
 
 use schism_history::seed::Seed;
-use schism_reference::fact::{Entry, Field, MemberFact, MemberStatus, ProtocolMessage};
+use schism_history::time::Time;
+use schism_reference::fact::{
+    Entry, Fact, Field, MemberFact, MemberStatus, ProtocolMessage, is_key,
+};
 
 /// Maximum number of characters of a program's text in a report.
 const QUOTE_MAX: usize = 200;
@@ -12,13 +15,6 @@ pub(super) struct Fields<'a>(pub &'a [(String, Field)]);
 /// The start of a program's text, on one line.
 pub fn shorten(text: &str) -> String {
     schism_core::quote::shorten(text, QUOTE_MAX).replace(char::is_control, " ")
-}
-
-/// Whether a program's key means this field. The usual encoders of some languages write `Term` or `lastTerm`.
-pub(super) fn is_key(written: &str, field: &str) -> bool {
-    let letters =
-        |text| str::chars(text).filter(|c| !"_-".contains(*c)).map(|c| c.to_ascii_lowercase());
-    written == field || letters(written).eq(letters(field))
 }
 
 /// Some languages print each number with a fraction.
@@ -91,8 +87,8 @@ impl<'a> Fields<'a> {
         }
     }
 
-    pub(super) fn digest(self) -> u64 {
-        match self.get("digest") {
+    pub(super) fn digest(self, key: &str) -> u64 {
+        match self.get(key) {
             Some(Field::Text(text)) => {
                 parse_number(text).unwrap_or_else(|| Seed(0).fork_by_hash(text).0)
             }
@@ -130,6 +126,31 @@ impl<'a> Fields<'a> {
                 messages: self.number("messages")?,
                 within_ms: self.number("within_ms")?,
             },
+            _ => return Ok(None),
+        }))
+    }
+
+    /// The fact of a slot or a lease with this name; `None` if there is none.
+    pub(super) fn slot_fact(self, name: &str) -> Result<Option<Fact>, String> {
+        let optional = |key| self.optional(key, Fields::number);
+        let slot = || {
+            Some(self.number("slot")?).filter(|slot| *slot > 0).ok_or("slots begin at 1".to_owned())
+        };
+        // A no-op is often `null`.
+        let value = match self.get("value") {
+            Some(Field::Null) | None => Seed(0).fork_by_hash("null").0,
+            Some(_) => self.digest("value"),
+        };
+        Ok(Some(match name {
+            "protocol" => Fact::Protocol(self.text("name")?.parse()?),
+            "recovering" => Fact::Recovering { after: optional("after")?.unwrap_or(0) },
+            "promised" => Fact::Promised { epoch: self.number("epoch")? },
+            "accepted" => Fact::Accepted { slot: slot()?, epoch: self.number("epoch")?, value },
+            "chosen" => Fact::Chosen { slot: slot()?, value },
+            "owns" => {
+                Fact::Owns { token: optional("token")?, until: optional("until_us")?.map(Time) }
+            }
+            "released" => Fact::Released,
             _ => return Ok(None),
         }))
     }

@@ -94,7 +94,8 @@ impl<'a, N: Node> FailureContext<'a, N> {
         shown_operations.retain(|place| *place < operations.len());
         let observation = observe(trace, counterexample.schedule.nodes);
         let refused = Clause::of_failure(&counterexample.violation.failure)
-            .and_then(|clause| first_refusal(&observation, SkippedClauses::all_but(clause)));
+            .and_then(|clause| first_refusal(&observation, None, SkippedClauses::all_but(clause)))
+            .map(|it| (it.log, it.refusal));
         let broken_event = match (&refused, &trace.end) {
             (Some((_, refusal)), _) => Some((refusal.record.node, refusal.record.order)),
             (None, End::Panicked(panic))
@@ -107,7 +108,7 @@ impl<'a, N: Node> FailureContext<'a, N> {
         let refused = refused.filter(|_| trace.remarks.groups.have_facts());
         let mut context = FailureContext {
             broken_event,
-            log: refused.map_or(Log { group: None, facts: &trace.facts }, |(log, _)| log),
+            log: refused.map_or(Log::of_trace(trace), |(log, _)| log),
             counterexample,
             trace,
             shown_operations,

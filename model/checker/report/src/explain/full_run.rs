@@ -13,6 +13,7 @@ use schism_core::schedule::{Schedule, Step};
 use schism_history::history::{History, Outcome};
 use schism_history::id::{NodeId, RequestId};
 use schism_history::spec::Spec;
+use schism_properties::judge::replication::Log;
 use schism_recording::behaviour::Topic;
 use schism_recording::output_times::format_signed;
 use schism_recording::trace::{EventKind, EventRecord, Trace};
@@ -27,7 +28,7 @@ use std::fmt::Write;
 #[must_use]
 pub fn full_run<N: Node>(schedule: &Schedule<OpOf<N>>, trace: &Trace<N>, logs: bool) -> String {
     let printer = EventPrinter::new(schedule, trace);
-    let timeline = crate::erased::reference_timeline(schedule.nodes, &trace.facts);
+    let timeline = crate::erased::reference_timeline(schedule.nodes, Log::of_trace(trace));
     let refused = timeline.refused().map(|(place, _)| place);
     let mut facts = 0;
     let mut text = String::new();

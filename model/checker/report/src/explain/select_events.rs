@@ -18,6 +18,7 @@ use schism_history::id::NodeId;
 use schism_history::spec::Spec;
 use schism_history::time::Time;
 use schism_recording::trace::{ClientError, ClientErrorKind, End, EventKind, Panic};
+use schism_reference::Contradiction;
 use schism_reference::fact::{Entry, Fact, FactRecord, MemberFact, MemberStatus};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -302,6 +303,7 @@ fn add_facts<N: Node>(
     add_elections(context, rows, leader_terms);
     add_group_elections(context, rows);
     add_lost_write(context, rows);
+    let is_involved = slot_fact_filter(context);
     for record in context.log.facts {
         let row = match record.fact {
             Fact::Term { .. } => {
@@ -322,7 +324,17 @@ fn add_facts<N: Node>(
                 let is_wanted = is_named && context.is_about_leadership();
                 is_wanted.then(|| fact_row(context, record, RowPriority::Detail))
             }
+            Fact::Promised { .. }
+            | Fact::Accepted { .. }
+            | Fact::Chosen { .. }
+            | Fact::Owns { .. } => {
+                is_involved(record).then(|| fact_row(context, record, RowPriority::Detail))
+            }
             Fact::Booted { .. }
+            | Fact::Recovering { .. }
+            | Fact::Quorums(_)
+            | Fact::Released
+            | Fact::Protocol(_)
             | Fact::Program { .. }
             | Fact::Elected { .. }
             | Fact::Committed { .. }
@@ -346,6 +358,36 @@ fn add_facts<N: Node>(
     add_membership_rows(context, rows);
     add_own_facts(context, rows);
     add_last_facts(context, rows);
+}
+
+/// Returns whether a refusal is about this fact of a slot, a promise or a lease. Such facts are too many to show all.
+fn slot_fact_filter<N: Node>(context: &FailureContext<'_, N>) -> impl Fn(&FactRecord) -> bool {
+    let slot_of = |fact: Fact| match fact {
+        Fact::Accepted { slot, .. } | Fact::Chosen { slot, .. } => Some(slot),
+        _ => None,
+    };
+    let has_slots = context.log.facts.iter().any(|it| {
+        matches!(it.fact, Fact::Promised { .. } | Fact::Accepted { .. } | Fact::Owns { .. })
+    });
+    let refusal = has_slots.then(|| context.refusal()).flatten();
+    move |record| {
+        let Some(refusal) = refusal.as_ref().filter(|it| record.order <= it.record.order) else {
+            return false;
+        };
+        match refusal.contradiction {
+            _ if record.order == refusal.record.order => true,
+            Contradiction::Accepted { slot, .. } | Contradiction::Chosen { slot, .. } => {
+                slot_of(record.fact) == Some(slot)
+            }
+            Contradiction::Term { time, .. } => {
+                (record.node, record.time) == (refusal.record.node, time)
+            }
+            Contradiction::Owner { node, time, .. } => (record.node, record.time) == (node, time),
+            _ => {
+                slot_of(record.fact).is_some_and(|slot| slot_of(refusal.record.fact) == Some(slot))
+            }
+        }
+    }
 }
 
 /// Adds the facts of programs that only the user knows. A note at the same moment has their fields.

@@ -183,8 +183,8 @@ pub fn fact_notes(account: &Account) -> Vec<Note> {
     let names = |clauses: Vec<Clause>| {
         clauses.into_iter().map(Clause::name).collect::<Vec<&str>>().join(" · ")
     };
-    let checked: Vec<Clause> = Clause::ALL.into_iter().filter(is_checked).collect();
-    let all = Clause::ALL.len();
+    let checked: Vec<Clause> = needs.clauses().filter(is_checked).collect();
+    let all = needs.clauses().count();
     let coverage = |text: String| Note::new(ReportTopic::Coverage, text);
     notes.push(match checked.len() {
         0 => coverage("no replication rule was checked".to_owned())

@@ -43,7 +43,7 @@ impl<'a, N: Node> NodeStates<'a, N> {
         NodeStates {
             schedule,
             trace,
-            log: Log { group: None, facts: &trace.facts },
+            log: Log::of_trace(trace),
             events: 0,
             facts: 0,
             views: 0,
@@ -235,6 +235,7 @@ impl NodeState {
         match *fact {
             Fact::Booted { applied, .. } => (self.commit, self.applied) = (None, Some(applied)),
             Fact::Term { term, vote } => (self.term, self.vote) = (term, vote),
+            Fact::Promised { epoch } => self.term = epoch,
             Fact::Elected { term } => {
                 (self.term, self.elected) = (self.term.max(term), Some(term));
             }

@@ -7,6 +7,7 @@ use schism_history::id::NodeId;
 use schism_history::time::Time;
 use schism_properties::judge::convergence::format_settle_time;
 use schism_recording::trace::{Remarks, Trace};
+use schism_reference::Protocol;
 use schism_reference::fact::{Accuracy, Fact, FactRecord, NodeSet};
 use std::time::Duration;
 
@@ -63,6 +64,8 @@ struct Log {
     /// Whether a node has reported a commit while it did not lead. Some systems report only those of leaders.
     has_follower_commits: bool,
     has_programs: bool,
+    /// The protocol that the check or the nodes have declared.
+    protocol: Option<Protocol>,
 }
 
 /// A leader and its commit index.
@@ -74,6 +77,7 @@ struct Lag {
     commit: u64,
     /// `None` while no voter leads, or a new leader may still learn of commits.
     leader: Option<Leader>,
+    protocol: Option<Protocol>,
 }
 
 impl Log {
@@ -99,6 +103,7 @@ impl Log {
                         (replica.commit, replica.applied) = (0, 0);
                     }
                 }
+                Fact::Protocol(protocol) => _ = self.protocol.get_or_insert(protocol),
                 Fact::Configured { config, .. } => {
                     replica.voters = Some(NodeSet(config.voters.0 | config.outgoing.0));
                 }
@@ -160,7 +165,12 @@ impl Log {
         let lags =
             |replica: Replica| replica.progress() < goal || is_early && replica.is_unconfirmed();
         let (node, replica) = voters.into_iter().find(|(_, it)| lags(*it))?;
-        self.shows_lag().then_some(Lag { node, commit: replica.progress(), leader })
+        self.shows_lag().then_some(Lag {
+            node,
+            commit: replica.progress(),
+            leader,
+            protocol: self.protocol,
+        })
     }
 }
 
@@ -190,7 +200,10 @@ impl CommitProgress {
         is_early: bool,
     ) -> bool {
         let groups = &trace.remarks.groups;
-        self.logs.resize_with(1 + groups.all.len(), Log::default);
+        self.logs.resize_with(1 + groups.all.len(), || Log {
+            protocol: groups.protocol,
+            ..Log::default()
+        });
         self.logs[0].read(&trace.facts);
         // Beside groups, only some of the nodes may have the log without a group.
         let own = self.logs[0]
@@ -212,7 +225,7 @@ impl CommitProgress {
 
     /// Raises a warning if a voter still lags behind a leader after the time `waited`.
     pub(crate) fn warn(&mut self, now: Time, waited: Duration) {
-        self.warning = self.lags.iter().find_map(|(lag, group)| {
+        let warnings = self.lags.iter().filter_map(|(lag, group)| {
             let (leader, goal) = lag.leader?;
             let text = format!(
                 "had committed only up to index {} after {} without faults or requests, but its leader \
@@ -221,8 +234,10 @@ impl CommitProgress {
                 format_settle_time(waited),
                 group.map(|name| format!(" in group {name}")).unwrap_or_default()
             );
-            Some(Warning::new(WarningKind::StuckFollower, lag.node, "", text).at(now))
+            let warning = Warning::new(WarningKind::StuckFollower, lag.node, "", text);
+            Some(warning.under(lag.protocol).at(now))
         });
+        self.warning = warnings.min_by_key(|it| std::cmp::Reverse(it.weight));
     }
 
     /// Records the warning, and whether the facts could have shown a stuck follower.

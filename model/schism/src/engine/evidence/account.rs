@@ -22,7 +22,7 @@ use schism_recording::observation::observe;
 use schism_recording::trace::{ClientErrorKind, StepRecord, Trace};
 use schism_reference::fact::{Fact, FactRecord, are_exact};
 use schism_reference::internal::Needs;
-use schism_reference::{Clause, SkippedClauses, membership};
+use schism_reference::{SkippedClauses, membership};
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::counterexample::Tally;
 use schism_search::failures::{DistinctFailure, FailureStatus};
@@ -54,7 +54,8 @@ pub(super) fn kind_of<'a>(op: &AnyOp, buffer: &'a mut String) -> &'a str {
 
 /// The needs of the reference model that the facts of a run meet.
 pub(super) fn needs_of_run(trace: &Trace<AnyNode>) -> Option<Needs> {
-    Needs::of_logs(&trace.facts, trace.remarks.groups.all.iter().map(|group| &*group.facts))
+    let groups = &trace.remarks.groups;
+    Needs::of_logs(groups.protocol, &trace.facts, groups.all.iter().map(|group| &*group.facts))
 }
 
 /// Counts the test commands and the operations of one run. The checker repeats its own requests until they succeed,
@@ -138,7 +139,9 @@ pub(crate) fn count_facts(
         }));
     }
     names.iter().for_each(|name| account.add(Topic::Fact, name, &Entry::once(true)));
-    for (needs, clause) in needs.into_iter().flat_map(|needs| Clause::ALL.map(|it| (needs, it))) {
+    for (needs, clause) in
+        needs.into_iter().flat_map(|needs| needs.clauses().map(move |it| (needs, it)))
+    {
         if !skipped.contains(clause) {
             account.add(Topic::Clause, clause.name(), &Entry::once(needs.checks(clause)));
         }

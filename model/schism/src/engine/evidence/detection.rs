@@ -95,7 +95,16 @@ pub(super) fn name_misspelled_facts(subject: &Subject<AnyNode>, account: &mut Ac
     let is_own = |name: &&str| Needs::named([*name].into_iter()) == Needs::default();
     let own = account.of(Topic::Fact).map(|(name, _)| name).filter(is_own);
     for name in own.map(str::to_owned).collect::<Vec<String>>() {
-        if let Some(near) = nearest_word(&name.to_lowercase(), &known) {
+        if let Some((_, required, _)) = ReportedFact::known().find(|known| known.0 == name) {
+            let fields = if required.is_empty() {
+                "other fields".to_owned()
+            } else {
+                format!("the fields {}", required.join(", "))
+            };
+            let text =
+                format!("the fact `{name}`, which the reference model reads only with {fields}");
+            account.leave_out(Topic::Name, &format!("fact {name}"), text);
+        } else if let Some(near) = nearest_word(&name.to_lowercase(), &known) {
             let text = format!(
                 "the fact `{name}`, which the reference model does not know; did you mean `{near}`?"
             );

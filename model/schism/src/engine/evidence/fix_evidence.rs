@@ -217,6 +217,11 @@ pub(crate) fn missing_check(
     if Clause::of_failure(failure).is_some_and(|it| subject.skipped_clauses().contains(it)) {
         return Some(format!("it failed `{failure}`, and that clause is turned off"));
     }
+    if let Some((clause, protocol)) = Clause::of_failure(failure).zip(subject.options.protocol)
+        && !protocol.has_clause(clause)
+    {
+        return Some(format!("it failed `{failure}`, which is no rule of `{protocol}`"));
+    }
     if let Some(kind) = subject.proven_kind(failure) {
         if !trace.remarks.has_checked(kind) {
             return Some(format!("it failed `{property}`, which this run could not show"));
@@ -529,27 +534,31 @@ const fn can_break(fact: &Fact, clause: Clause) -> bool {
             matches!(fact, Fact::Elected { .. })
         }
         Clause::TermNeverGoesBack | Clause::VoteNeverChanges => {
-            matches!(fact, Fact::Term { .. } | Fact::VoteGranted { .. })
+            matches!(fact, Fact::Term { .. } | Fact::VoteGranted { .. } | Fact::Promised { .. })
         }
-        Clause::LeaderOnlyAppends
-        | Clause::LogsMatch
-        | Clause::DurableEntriesStay
-        | Clause::TermsNeverFall => {
+        Clause::LeaderOnlyAppends | Clause::LogsMatch | Clause::TermsNeverFall => {
             matches!(fact, Fact::Appended { .. })
         }
+        Clause::DurableEntriesStay | Clause::OneValueInAnEpoch | Clause::ChosenValueStays => {
+            matches!(fact, Fact::Appended { .. } | Fact::Accepted { .. })
+        }
+        Clause::PromiseIsKept | Clause::NoOldToken => matches!(fact, Fact::Accepted { .. }),
+        Clause::OneOwner => matches!(fact, Fact::Owns { .. }),
         Clause::MatchedIsStored => matches!(fact, Fact::Matched { .. }),
         Clause::CommitNeedsQuorum | Clause::CommitNeverGoesBack => {
-            matches!(fact, Fact::Committed { .. })
+            matches!(fact, Fact::Committed { .. } | Fact::Chosen { .. })
         }
-        Clause::OneConfiguration | Clause::QuorumsIntersect => {
-            matches!(fact, Fact::Configured { .. })
+        Clause::OneConfiguration | Clause::QuorumsIntersect | Clause::InSyncIsComplete => {
+            matches!(fact, Fact::Configured { .. } | Fact::Quorums(_))
         }
         Clause::SnapshotIsApplied => matches!(fact, Fact::Snapshot { .. }),
         Clause::OnlyCommittedIsApplied
         | Clause::AppliedInOrder
         | Clause::OneEntryAtAnIndex
         | Clause::ExecutedOnce
-        | Clause::NoAcknowledgedWriteIsLost => matches!(fact, Fact::Applied { .. }),
+        | Clause::NoAcknowledgedWriteIsLost => {
+            matches!(fact, Fact::Applied { .. } | Fact::Chosen { .. })
+        }
         _ => unreachable!(),
     }
 }

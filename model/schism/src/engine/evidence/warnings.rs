@@ -1,6 +1,6 @@
 //! Adds the warnings of runs to an [`Account`], and names the denied kinds that no run has checked.
 
-use schism_core::warning::{WarningKind, WarningLevel, WarningLevels};
+use schism_core::warning::{WarningKind, WarningLevel, WarningLevels, Weight};
 use schism_recording::behaviour::{Account, Entry, Topic};
 use schism_recording::trace::Remarks;
 use schism_recording::warning_tally::WarningSummary;
@@ -17,7 +17,9 @@ pub(crate) fn count_warnings(
     let mut counted = BTreeSet::new();
     for warning in &remarks.warnings {
         let (kind, cause) = (warning.kind, &warning.cause);
-        let is_listed = levels.of(kind) != WarningLevel::Allow && !levels.fails_at(warning);
+        let is_allowed =
+            levels.of(kind) == WarningLevel::Allow || warning.weight == Weight::Allowed;
+        let is_listed = !is_allowed && !levels.fails_at(warning);
         if is_listed && counted.insert((kind, cause)) {
             account.raised.add(WarningSummary::new(warning.clone(), schedule()));
             let entry = Entry { note: Some(format!("{kind}: {warning}")), ..Entry::once(true) };

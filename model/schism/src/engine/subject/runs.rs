@@ -8,7 +8,7 @@ use schism_core::campaign;
 use schism_core::node::Node;
 use schism_core::sabotage::Sabotage;
 use schism_core::schedule::Schedule;
-use schism_core::warning::WarningKind;
+use schism_core::warning::{WarningKind, WarningLevel};
 use schism_history::verdict::Verdict;
 use schism_recording::observation::{Observation, observe};
 use schism_recording::trace::{End, Trace};
@@ -88,7 +88,9 @@ impl<N: Node> Subject<N> {
                 return Trace { end, ..Trace::new(Recording::ALL) };
             }
             RunMode::Whole => {
-                return self.track(schedule, || runner.run_recorded(schedule, recording));
+                let mut trace = self.track(schedule, || runner.run_recorded(schedule, recording));
+                trace.remarks.groups.protocol = self.options.protocol;
+                return trace;
             }
             _ => mode,
         };
@@ -96,7 +98,12 @@ impl<N: Node> Subject<N> {
         let lag_tolerant = self.lag_tolerant_properties();
         let mut options = self.options;
         options.saved_on = options.saved_on.min(schedule.kernel());
-        options.stuck_followers = self.promises.warning_levels.of(WarningKind::StuckFollower);
+        let stuck = WarningKind::StuckFollower;
+        options.stuck_followers = match (self.promises.warning_levels.of(stuck), options.protocol) {
+            (WarningLevel::Auto, Some(it)) if stuck.is_forbidden_by(it) => WarningLevel::Deny,
+            (WarningLevel::Auto, Some(_)) => WarningLevel::Allow,
+            (level, _) => level,
+        };
         let timed = timings::TimedRun::begin();
         let trace = self.track(schedule, || {
             simulation.execute(schedule, recording, mode, options, &lag_tolerant)

@@ -2,11 +2,11 @@
 
 use super::{RunVerdict, Subject};
 use schism_core::node::Node;
-use schism_core::warning::{Warning, WarningKind, WarningLevel};
+use schism_core::warning::{Warning, WarningKind, WarningLevel, Weight};
 use schism_history::internal::failure_name::BACKUP_LACKS_WRITE;
 use schism_history::verdict::{Failure, Verdict, Violation};
 use schism_properties::judge::denied_warning::proven_violation;
-use schism_properties::judge::replication::first_refusal;
+use schism_properties::judge::replication::{ask_for_protocol, first_refusal};
 use schism_properties::judge::{KeepsWrites, Property};
 use schism_recording::observation::Observation;
 use schism_recording::trace::{End, Recording, TEST_PROPERTY, Trace};
@@ -72,8 +72,9 @@ impl<N: Node> Subject<N> {
             violation.failure = violation.failure.with_service(service);
         } else if observation.remarks.is_some_and(|remarks| remarks.groups.have_facts())
             && let Some(clause) = Clause::of_failure(&violation.failure)
-            && let Some((log, refusal)) = first_refusal(observation, self.skipped_clauses())
-            && let Some(group) = log.group.filter(|_| refusal.clause == clause)
+            && let Some(it) =
+                first_refusal(observation, self.options.protocol, self.skipped_clauses())
+            && let Some(group) = it.log.group.filter(|_| it.refusal.clause == clause)
         {
             violation.failure = violation.failure.with_group(kind_of_group(group.name));
         }
@@ -155,6 +156,17 @@ impl<N: Node> Subject<N> {
         proofs.map(move |it| proven_violation(it, &self.describe_acceptance(it), end))
     }
 
+    /// Why a run has no verdict, if it breaks a rule of some protocols and declares none.
+    pub(super) fn doubt_of_protocol(&self, observation: &Observation<'_, N>) -> Option<String> {
+        let is_open = |it: &&Warning| {
+            it.weight == Weight::Undeclared
+                && self.promises.warning_levels.of(it.kind) == WarningLevel::Auto
+        };
+        let warning = observation.remarks?.warnings.iter().find(is_open)?;
+        let allows = |protocol| !warning.kind.is_forbidden_by(protocol);
+        Some(ask_for_protocol(observation, &format!("{warning}."), allows))
+    }
+
     /// How the user can accept a warning.
     fn describe_acceptance(&self, warning: &Warning) -> String {
         let kind = warning.kind;
@@ -176,7 +188,11 @@ impl<N: Node> Subject<N> {
 
     /// The kind of warning that a failure is about, if this check fails at its proof without having a property for it.
     pub(crate) fn proven_kind(&self, failure: &Failure) -> Option<WarningKind> {
-        let mut kinds = WarningKind::ALL.iter().copied().filter(|it| !it.is_about_protocol());
+        let is_allowed = |kind: WarningKind| {
+            let protocol = self.options.protocol.filter(|_| kind.is_about_protocol());
+            protocol.is_some_and(|protocol| !kind.is_forbidden_by(protocol))
+        };
+        let mut kinds = WarningKind::ALL.iter().copied().filter(|it| !is_allowed(*it));
         let kind = kinds.find(|kind| kind.property() == failure.property)?;
         (self.promises.warning_levels.of(kind) == WarningLevel::Auto).then_some(kind)
     }
@@ -203,7 +219,8 @@ impl<N: Node> Subject<N> {
             Verdict::Unknown(reason) => Some(format!("{}: {reason}", property.name())),
             _ => None,
         });
-        unknown.or_else(|| observation.remarks?.doubts.first().cloned())
+        let unknown = unknown.or_else(|| observation.remarks?.doubts.first().cloned());
+        unknown.or_else(|| self.doubt_of_protocol(observation))
     }
 
     /// The violation to report for a run whose `first` broken property is known. For programs it is that of the saved

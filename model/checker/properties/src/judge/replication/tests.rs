@@ -1,7 +1,7 @@
 //! Tests the exact text of the report for each way in which a fact can be refused, and that the
 //! reference page `properties.md` matches it.
 
-use super::Reference;
+use super::{ConfiguredReference, Reference};
 use crate::judge::Property;
 use crate::judge::test_support::Run;
 use schism_history::history::{History, Moment, Operation, Outcome};
@@ -10,10 +10,10 @@ use schism_history::spec::kv::{Answer, Put, PutGet};
 use schism_history::time::Time;
 use schism_history::verdict::{Verdict, Violation};
 use schism_recording::trace::End;
-use schism_reference::Clause;
 use schism_reference::fact::Fact;
 use schism_reference::fact::Fact::{Acked, Appended, Applied, Booted, Committed, Elected, Term};
-use schism_reference::fact::{Config, Entry, FactRecord};
+use schism_reference::fact::{Config, Entry, FactRecord, NodeSet, Quorums};
+use schism_reference::{Clause, Protocol};
 
 /// The request of client c0 with this number. In order, they are `put k1 0`, `put k1 10`, `put k1
 /// 20`, ...
@@ -64,8 +64,13 @@ fn configured(index: u64, voters: &[u32]) -> Fact {
 const UP: Fact = Booted { applied: 0, log_last: 0 };
 
 /// Checks facts reported 0.1 s apart, each with its node. A node that reports `Booted` again has
-/// restarted.
+/// restarted. They are facts of Raft, unless the first one declares another protocol.
 fn judge(facts: &[(u32, Fact)], end: &End) -> Verdict {
+    let is_declared = matches!(facts.first(), Some((_, Fact::Protocol(_))));
+    judge_as((!is_declared).then_some(Protocol::Raft), facts, end)
+}
+
+fn judge_as(protocol: Option<Protocol>, facts: &[(u32, Fact)], end: &End) -> Verdict {
     let mut boots = [0_u32; 4];
     let told = (1_u64..).zip(facts).map(|(order, (node, fact))| {
         let boots = &mut boots[*node as usize];
@@ -76,7 +81,7 @@ fn judge(facts: &[(u32, Fact)], end: &End) -> Verdict {
     let facts: Vec<FactRecord> = told.collect();
     let ended = Moment { order: 1_000, time: Time::millis(20_000) };
     let run = Run::<PutGet> { history: history(), facts, end: end.clone(), ended, ..Run::new() };
-    Reference.judge(&run.seen())
+    ConfiguredReference { protocol, ..ConfiguredReference::default() }.judge(&run.seen())
 }
 
 const SETTLED: End = End::Settled {
@@ -446,8 +451,58 @@ fn story(clause: Clause) -> Vec<(u32, Fact)> {
         Clause::MatchedIsStored => {
             then(&COMMITTED, &[(1, Fact::Matched { follower: NodeId(3), index: 1 })])
         }
+        Clause::PromiseIsKept
+        | Clause::OneValueInAnEpoch
+        | Clause::ChosenValueStays
+        | Clause::InSyncIsComplete
+        | Clause::OneOwner
+        | Clause::NoOldToken => story_without_raft(clause),
         _ => unreachable!(),
     }
+}
+
+fn story_without_raft(clause: Clause) -> Vec<(u32, Fact)> {
+    let accepted = |slot, epoch, value| Fact::Accepted { slot, epoch, value };
+    let owns = |token, ms| Fact::Owns { token: Some(token), until: Some(Time::millis(ms)) };
+    let quorums = Fact::Quorums(Quorums::majorities(NodeSet(0b111)));
+    let (protocol, facts) = match clause {
+        Clause::PromiseIsKept => {
+            (Protocol::Paxos, vec![(1, Fact::Promised { epoch: 3 }), (1, accepted(4, 2, 7))])
+        }
+        Clause::OneValueInAnEpoch => {
+            (Protocol::Paxos, vec![(1, accepted(4, 2, 7)), (2, accepted(4, 2, 8))])
+        }
+        Clause::ChosenValueStays => {
+            let votes = [(1, accepted(4, 2, 7)), (2, accepted(4, 2, 7)), (3, accepted(4, 3, 8))];
+            (Protocol::Paxos, then(&[(1, quorums)], &votes))
+        }
+        Clause::InSyncIsComplete => {
+            let sets = [(1, configured(1, &[1, 2])), (1, configured(2, &[1, 2, 3]))];
+            (Protocol::InSync, then(&COMMITTED, &sets))
+        }
+        Clause::OneOwner => (Protocol::Lease, vec![(1, owns(1, 500)), (2, owns(2, 900))]),
+        _ => (Protocol::Lease, vec![(1, accepted(1, 2, 7)), (1, accepted(2, 1, 8))]),
+    };
+    then(&[(1, Fact::Protocol(protocol))], &facts)
+}
+
+#[test]
+fn facts_that_only_some_protocols_allow_need_a_declaration() {
+    let alone = [(1, UP), (2, UP), (3, UP), (1, appended(1, FIRST)), (1, Committed { index: 1 })];
+    let expected = "n1 reported index 1, put k1 0, as committed at 0.500 s, but only n1 can have it on \
+                    disk: 1 of 3 nodes, and 2 are needed. That is a bug in raft, viewstamped, zab, but \
+                    not in paxos, in-sync, chain, lease. Declare yours: add, for example, \
+                    `.protocol(Protocol::Raft)` to the check";
+    assert_eq!(judge_as(None, &alone, &SETTLED), Verdict::Unknown(expected.to_owned()));
+    assert_eq!(judge_as(Some(Protocol::InSync), &alone, &SETTLED), Verdict::Pass);
+    let clause = |facts: &[(u32, Fact)]| match judge_as(None, facts, &SETTLED) {
+        Verdict::Fail(violation) => violation.failure.clause,
+        other => panic!("{other:?}"),
+    };
+    // Nodes that vote need a majority, and no protocol has two values for a slot.
+    assert_eq!(clause(&then(&[(1, voted(1, 1))], &alone)), "a commit needs a quorum");
+    let applies = [(1, applied(1, FIRST)), (2, applied(1, entry(1, 5)))];
+    assert_eq!(clause(&then(&alone, &applies)), "one entry at one index");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Raises the warnings about rules of Raft that other correct protocols may break.
+//! Raises the warnings about rules that only some protocols have. The declared protocol decides their weight.
 
 use super::logs::{Log, logs};
 use schism_core::node::Node;
@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 pub fn add_protocol_warnings<N: Node>(trace: &mut Trace<N>, nodes: u32, now: Time) {
     let (mut warnings, mut checked) = (Vec::<Warning>::new(), BTreeSet::new());
     let calm_periods = calm_periods(&trace.remarks, now);
-    for log in logs(&observe(trace, nodes)) {
+    for log in logs(&observe(trace, nodes), None) {
         if !log.facts.iter().any(|record| matches!(record.fact, Fact::Elected { .. })) {
             continue;
         }
@@ -25,15 +25,13 @@ pub fn add_protocol_warnings<N: Node>(trace: &mut Trace<N>, nodes: u32, now: Tim
         let of_steps = departures
             .found
             .iter()
-            .map(|(record, it)| (warning_kind(it.kind()), *record, describe(*it)));
+            .map(|(record, it)| (warning_kind(it.kind()), *record, describe_departure(*it)));
         let of_periods =
             calm_periods.iter().filter_map(|period| find_unstable_leader(log, nodes, *period));
         for (kind, record, text) in of_steps.chain(of_periods) {
-            if warnings.iter().all(|known| known.kind != kind) {
-                let group =
-                    log.group.map(|group| format!(" in group {}", group.name)).unwrap_or_default();
-                warnings.push(Warning::new(kind, record.node, "", text + &group).at(record.time));
-            }
+            let group = log.group.map(|it| format!(" in group {}", it.name)).unwrap_or_default();
+            let warning = Warning::new(kind, record.node, "", text + &group).at(record.time);
+            warning.under(departures.protocol).add_to(&mut warnings);
         }
     }
     trace.remarks.warnings.extend(warnings);
@@ -49,7 +47,8 @@ fn warning_kind(kind: DepartureKind) -> WarningKind {
 }
 
 /// A sentence that follows the name of the node.
-fn describe(departure: Departure) -> String {
+#[must_use]
+pub fn describe_departure(departure: Departure) -> String {
     let end = |(term, index): LogEnd| match index {
         0 => "is empty".to_owned(),
         _ => format!("ends at index {index} of term {term}"),

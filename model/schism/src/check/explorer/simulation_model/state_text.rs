@@ -11,6 +11,7 @@ use schism_history::history::Outcome;
 use schism_history::id::NodeId;
 use schism_history::internal::hasher::StableHasher;
 use schism_history::spec::Spec;
+use schism_properties::judge::replication::Log;
 use schism_recording::trace::{End, StepRecord, Trace};
 use schism_reference::fact::Fact;
 use schism_reference::internal::{PersistentLogChecker, Timeline};
@@ -50,7 +51,7 @@ impl<N: Node> SimulationModel<N> {
         if !path.chosen_steps.is_empty() && run.trace.steps.last().is_some_and(did_nothing) {
             return None;
         }
-        let timeline = reference_timeline(schedule.nodes, &run.trace.facts);
+        let timeline = reference_timeline(schedule.nodes, Log::of_trace(&run.trace));
         let refused = timeline.refused().is_some();
         let followed_turns = path.chosen_steps.is_empty().then_some(path.followed_turns);
         let identity = digest(&(
@@ -199,7 +200,7 @@ fn write_nodes_after_quiesce<N: Node>(
     nodes: u32,
     files: &[Vec<String>],
 ) {
-    let timeline = reference_timeline(nodes, &trace.facts);
+    let timeline = reference_timeline(nodes, Log::of_trace(trace));
     if timeline.refused().is_some() {
         text.push_str("  The reference model has stopped at the first fact that it refused.\n");
     }
