@@ -104,6 +104,7 @@ where
             .with_node_faults(fault_support)
             .with_files()
             .with_kernel()
+            .protocol(schism::Protocol::Raft)
             // openraft stores any greater vote that it hears of, also one that it has not granted.
             .warning(
                 schism_core::warning::WarningKind::StaleVote,
