@@ -12,6 +12,7 @@ mod measures;
 pub(crate) mod own_models;
 mod properties;
 mod protocol_rules;
+mod protocols;
 mod requests;
 mod sabotage;
 mod sabotaged_store;

@@ -20,9 +20,23 @@ pub enum LogFact {
     Match(u32, u64),
     /// The index of a membership change.
     Change(u64),
+    /// The name of the protocol.
+    Declare(&'static str),
+    /// An epoch.
+    Promise(u64),
+    /// A slot, an epoch and a value.
+    Accept(u64, u64, u64),
+    /// The numbers of replicas that elect and that commit.
+    Sizes(u32, u32),
+    /// The version of the in-sync set, which has the replicas from 1 to this number.
+    InSync(u64, u32),
+    /// A fencing token.
+    Own(u64),
 }
 
-use LogFact::{Append, Change, Commit, Lead, Match, Start, Vote};
+use LogFact::{
+    Accept, Append, Change, Commit, Declare, InSync, Lead, Match, Own, Promise, Sizes, Start, Vote,
+};
 
 impl LogFact {
     /// The lines that a program reports.
@@ -42,15 +56,29 @@ impl LogFact {
                 json!({"fact": "follower-matched", "follower": node, "index": index})
             }
             Change(index) => json!({"fact": "change-proposed", "index": index}),
+            Declare(name) => json!({"fact": "protocol", "name": name}),
+            Promise(epoch) => json!({"fact": "promised", "epoch": epoch}),
+            Accept(slot, epoch, value) => {
+                json!({"fact": "accepted", "slot": slot, "epoch": epoch, "value": value})
+            }
+            Sizes(elect, commit) => {
+                json!({"fact": "quorums", "voters": [1, 2, 3], "elect": elect, "commit": commit})
+            }
+            InSync(index, last) => {
+                json!({"fact": "configured", "index": index, "voters": Vec::from_iter(1..=last)})
+            }
+            Own(token) => json!({"fact": "owns", "token": token}),
         }]
     }
 }
 
-/// A script. Each but the first breaks one rule, and no other.
+/// A script. Each but the first two breaks one rule, and no other.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Story {
     /// All replicas commit one entry.
     Sound,
+    /// Two slots are chosen in reverse order.
+    SoundSlots,
     /// An entry has a lower term than the one before it.
     FallingTerms,
     /// The leader counts an entry for a follower that lacks it.
@@ -65,6 +93,22 @@ pub enum Story {
     StuckFollower,
     /// Node 1 is elected eight more times.
     RepeatedElections,
+    /// [`Story::OldTermCommit`] in a declared Raft.
+    OldTermCommitInRaft,
+    /// An acceptor votes in an epoch below its promise.
+    BrokenPromise,
+    /// Two acceptors get different values from one leader.
+    TwoValues,
+    /// A later epoch proposes another value than a quorum has accepted.
+    ReplacedValue,
+    /// Two replicas elect, and one commits.
+    DisjointQuorums,
+    /// Node 3 joins the in-sync set without a committed entry.
+    EarlyJoin,
+    /// Two replicas get one fencing token.
+    SharedToken,
+    /// A store takes a write with an old token.
+    OldToken,
 }
 
 impl Story {
@@ -92,7 +136,28 @@ impl Story {
             }
             Story::StuckFollower => vec![(1, Commit(1)), (2, Commit(1))],
             Story::RepeatedElections => (2..=9).flat_map(election).collect(),
+            Story::OldTermCommitInRaft => {
+                return [vec![(1, Declare("raft"))], Story::OldTermCommit.facts()].concat();
+            }
+            Story::EarlyJoin => {
+                vec![(1, Declare("in-sync")), (1, InSync(1, 2)), (1, Commit(1)), (1, InSync(2, 3))]
+            }
+            _ => return self.facts_without_log(),
         };
         [&stored[..], &rest].concat()
+    }
+
+    fn facts_without_log(self) -> Vec<(u32, LogFact)> {
+        let chosen = [(1, Sizes(2, 2)), (1, Accept(2, 1, 7)), (2, Accept(2, 1, 7))];
+        let (protocol, facts) = match self {
+            Story::BrokenPromise => ("paxos", vec![(2, Promise(3)), (2, Accept(1, 1, 7))]),
+            Story::TwoValues => ("paxos", vec![(2, Accept(1, 1, 7)), (3, Accept(1, 1, 8))]),
+            Story::ReplacedValue => ("paxos", [&chosen[..], &[(3, Accept(2, 2, 8))]].concat()),
+            Story::DisjointQuorums => ("paxos", vec![(1, Sizes(2, 1))]),
+            Story::SharedToken => ("lease", vec![(2, Own(5)), (3, Own(5))]),
+            Story::OldToken => ("lease", vec![(2, Accept(1, 5, 7)), (2, Accept(2, 4, 8))]),
+            _ => ("paxos", [&chosen[..], &[(2, Accept(1, 1, 6)), (3, Accept(1, 1, 6))]].concat()),
+        };
+        [vec![(1, Declare(protocol))], facts].concat()
     }
 }

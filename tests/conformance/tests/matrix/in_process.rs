@@ -3,6 +3,7 @@
 use super::{Mode, Outcome, Row, Way};
 use schism::check::{Check, CheckVerdict, Cluster, RunVerdict};
 use schism::fact::Entry;
+use schism::fact::{Config, Quorums};
 use schism::spec::{kv, workload};
 use schism::warning::WarningLevel;
 use schism::{Event, Fact, Io, Node, NodeId, RequestId, Spec};
@@ -99,6 +100,17 @@ fn to_fact(fact: LogFact) -> Fact {
         LogFact::Commit(index) => Fact::Committed { index },
         LogFact::Match(node, index) => Fact::Matched { follower: NodeId(node), index },
         LogFact::Change(index) => Fact::ChangeProposed { index },
+        LogFact::Declare(name) => Fact::Protocol(name.parse().unwrap()),
+        LogFact::Promise(epoch) => Fact::Promised { epoch },
+        LogFact::Accept(slot, epoch, value) => Fact::Accepted { slot, epoch, value },
+        LogFact::Sizes(elect, commit) => {
+            Fact::Quorums(Quorums { voters: (1..=3).map(NodeId).collect(), elect, commit })
+        }
+        LogFact::InSync(index, last) => {
+            let config = Config { voters: (1..=last).map(NodeId).collect(), ..Config::default() };
+            Fact::Configured { index, config }
+        }
+        LogFact::Own(token) => Fact::Owns { token: Some(token), until: None },
     }
 }
 

@@ -274,6 +274,7 @@ rows! {
     two_groups: "two replication groups", [TwoGroups], PLAIN => Pass;
     available: "available while a node is down", [ManyWriters], NODE_AWAY => Pass;
     sound_log: "a sound replicated log", [Reports(Story::Sound)], STORY => Pass;
+    sound_slots: "slots that are chosen in any order", [Reports(Story::SoundSlots)], STORY => Pass;
     repeated_request: "a crash undoes a request of the administrator", [], ADMIN_REQUEST => Pass;
     harmless_errors: "harmless errors in the log", [LogsErrors], PROCESS => Pass;
     children_end: "child processes fail or are killed", [ChildrenEnd], PROCESS => Pass;
@@ -319,6 +320,17 @@ rows! {
         story_with_warning(WarningKind::StuckFollower) => Failure("stuck-follower");
     unstable_leader: "elections without a fault (denied)", [Reports(Story::RepeatedElections)],
         story_with_warning(WarningKind::UnstableLeader) => Failure("unstable-leader");
+    old_term_commit_in_raft: "a leader commits an earlier term (in Raft)", [Reports(Story::OldTermCommitInRaft)], EXACT_STORY
+        => Failure("by counting replicas");
+    old_term_commit_undeclared: "a leader commits an earlier term (no protocol)", [Reports(Story::OldTermCommit)], EXACT_STORY
+        => Unknown("Declare yours");
+    broken_promise: "an acceptor breaks its promise", [Reports(Story::BrokenPromise)], STORY => Failure("promised epoch 3");
+    two_values: "two values for a slot in one epoch", [Reports(Story::TwoValues)], STORY => Failure("the value 8 for slot 1");
+    replaced_value: "a later epoch replaces a chosen value", [Reports(Story::ReplacedValue)], STORY => Failure("was chosen for slot 2");
+    disjoint_quorums: "quorums need not intersect", [Reports(Story::DisjointQuorums)], STORY => Failure("miss a chosen value");
+    early_join: "a lagging replica counts as in sync", [Reports(Story::EarlyJoin)], EXACT_STORY => Failure("are in sync, but n3");
+    shared_token: "two owners get one token", [Reports(Story::SharedToken)], STORY => Failure("owner with token 5");
+    old_token: "a store takes an old token", [Reports(Story::OldToken)], STORY => Failure("slot 2 in epoch 4");
     ignored_request: "the administrator is ignored", [IgnoresAdministrator], ADMIN_REQUEST => Failure("never carried out");
     ignored_reads: "followers ignore reads", [FollowersIgnoreReads], RUST_NODE => Failure("does not serve");
     real_clock: "a node reads the real clock", [ReadsRealClock], RUST_NODE => Unknown("Escape::Clock");

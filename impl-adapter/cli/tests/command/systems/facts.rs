@@ -229,3 +229,32 @@ fn patterns_are_inherited_only_with_their_command() {
             && !has_pattern("facts.elected = []")
     );
 }
+
+#[test]
+fn leases_are_compared_by_the_wall_clocks_of_programs() {
+    // n1 owns for `length` from its start, and n2 from 0.5 s later.
+    let lease = |length: &str, resource: &str| {
+        let script = format!(
+            r#"fact exact; sleep 2; [ $1 = 1 ] || sleep 0.5
+               fact owns "\"token\":$1,\"until_us\":$(($(date +%s%6N) {length})){resource}""#
+        );
+        target("protocol = 'lease'", &script)
+    };
+    let steps = "nodes 2 quiet survives crashes\n@3s run parallel_driver_idle";
+    replay(&lease("+ 400000", ""), steps, 0, "passed");
+    replay(&lease("+ 600000", ""), steps, 1, "two owners at one time");
+    replay(&lease("+ 600000", r#",\"resource\":\"a\""#), steps, 1, "group a: two owners");
+    replay(&lease("+ 600000", r#",\"resource\":\"a$1\""#), steps, 0, "passed");
+    replay(&lease("/ 1000", ""), steps, 3, "must be in microseconds since 1970");
+}
+
+#[test]
+fn an_unknown_protocol_lists_the_known_ones() {
+    replay(&target("protocol = 'pbft'", ""), IDLE, 2, "viewstamped");
+}
+
+#[test]
+fn a_pattern_may_keep_a_name_that_the_model_has_for_other_fields() {
+    let keys = r"facts = { accepted = 'order (?<order>\d+)', recovering = 'recovering' }";
+    replay(&target(keys, "echo recovering; echo order 7"), IDLE, 0, "passed");
+}

@@ -147,3 +147,24 @@ fn a_wrong_field_is_named() {
     assert_eq!(judge("n1 elected term=-1"), negative);
     assert_eq!(judge("n1 elected term=0x10; n2 elected term=16.0"), "one leader in a term");
 }
+
+#[test]
+fn a_fact_of_a_slot_needs_its_fields_and_is_otherwise_the_users_own() {
+    let doubt = |why: &str| format!("a fact of n1 cannot be read: {why}");
+    let no_op = "n1 accepted slot=1 epoch=1 value=null";
+    assert_eq!(
+        judge(&format!("{no_op}; n2 accepted slot=1 epoch=1 value=x")),
+        "one value in an epoch"
+    );
+    assert_eq!(judge("n1 accepted order=5; n1 released lock=2; n1 chosen"), "");
+    assert_eq!(
+        judge(&format!("{no_op}; n1 accepted slot=2 ballot=1")),
+        doubt("only some lines have the fields of the fact `accepted`: accepted slot=2 ballot=1")
+    );
+    assert_eq!(judge("n1 chosen slot=0 value=1"), doubt("slots begin at 1: chosen slot=0 value=1"));
+    assert_eq!(judge("n1 quorums voters=1,2,3 commit=1"), "quorums intersect");
+    assert_eq!(
+        judge("n1 quorums voters=1,2 elect=3"),
+        doubt("`elect` must be between 1 and the number of voters: quorums voters=1,2 elect=3")
+    );
+}
