@@ -124,9 +124,10 @@ impl<K: ListKind> Default for Configurations<K> {
 
 impl<K: ListKind> Configurations<K> {
     /// Hashes everything that can influence how later facts are judged.
-    pub(crate) fn hash_into(&self, hasher: &mut StableHasher) {
+    pub(crate) fn hash_into(&self, hasher: &mut StableHasher, term_of: impl Fn(EntryId) -> u64) {
         for record in self.records.iter() {
-            (record.index, record.config).hash(hasher);
+            (record.index, record.config, term_of(record.entry)).hash(hasher);
+            (record.has_other_entries, record.not_applied).hash(hasher);
         }
         let ballots = self.votes.iter().map(|one| (one.term, one.candidate, one.voters));
         let mut ballots: Vec<_> = ballots.collect();

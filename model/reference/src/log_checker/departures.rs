@@ -8,7 +8,9 @@ use crate::clause::SkippedClauses;
 use crate::fact::{Entry, Fact, FactRecord};
 use crate::protocol::Protocol;
 use schism_history::id::NodeId;
+use schism_history::internal::hasher::StableHasher;
 use schism_history::time::Time;
+use std::hash::{Hash, Hasher};
 
 /// The term and the index of the last entry of a log. The greater one is more up to date (Raft, section 5.4.1).
 pub type LogEnd = (u64, u64);
@@ -40,7 +42,7 @@ pub enum Departure {
 }
 
 /// A [`Departure`] without its details.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum DepartureKind {
     /// See [`Departure::StaleVote`].
     StaleVote,
@@ -63,7 +65,7 @@ impl Departure {
 }
 
 /// The result of [`find_departures`].
-#[derive(Default, Debug)]
+#[derive(Clone, Default, Debug)]
 pub struct Departures {
     /// The first of each kind, with the fact that shows it.
     pub found: Vec<(FactRecord, Departure)>,
@@ -76,28 +78,23 @@ pub struct Departures {
 /// Reads the facts of one log. `checker` has seen no fact yet.
 #[must_use]
 pub fn find_departures(checker: FastLogChecker, facts: &[FactRecord]) -> Departures {
-    let mut finder = Finder {
-        nodes: vec![NodeHistory::default(); checker.nodes.len()],
-        checker: checker.without(SkippedClauses::ALL),
-        changes: Vec::new(),
-        suspicions: Vec::new(),
-        result: Departures::default(),
-    };
+    let mut finder = DepartureFinder::new(checker);
     for instant in facts.chunk_by(|one, next| one.time == next.time) {
-        instant.iter().for_each(|record| finder.read(record));
-        finder.judge_suspicions();
+        finder.read_instant(instant);
     }
     Departures { protocol: finder.checker.protocol, ..finder.result }
 }
 
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Default, Debug)]
 struct NodeHistory {
     /// The last term in which it voted for itself, and the newest end of its log in that term, if all are known.
     candidacy: Option<(u64, Option<LogEnd>)>,
     elected_at: Time,
 }
 
-struct Finder {
+/// The state of [`find_departures`] between two instants.
+#[derive(Clone, Debug)]
+pub struct DepartureFinder {
     checker: FastLogChecker,
     nodes: Vec<NodeHistory>,
     /// The index and the term of each proposed membership change.
@@ -107,7 +104,35 @@ struct Finder {
     result: Departures,
 }
 
-impl Finder {
+impl DepartureFinder {
+    /// `checker` has seen no fact yet.
+    #[must_use]
+    pub fn new(checker: FastLogChecker) -> DepartureFinder {
+        DepartureFinder {
+            nodes: vec![NodeHistory::default(); checker.nodes.len()],
+            checker: checker.without(SkippedClauses::ALL),
+            changes: Vec::new(),
+            suspicions: Vec::new(),
+            result: Departures::default(),
+        }
+    }
+
+    /// Reads all facts of the next instant, and returns [`Departures::found`] so far.
+    pub fn read_instant(&mut self, facts: &[FactRecord]) -> &[(FactRecord, Departure)] {
+        facts.iter().for_each(|record| self.read(record));
+        self.judge_suspicions();
+        &self.result.found
+    }
+
+    /// A digest of what can influence later findings, apart from the reference model's own state.
+    #[must_use]
+    pub fn digest(&self) -> u64 {
+        let mut hasher = StableHasher::new(0xde9a);
+        self.nodes.iter().for_each(|node| node.candidacy.hash(&mut hasher));
+        self.changes.hash(&mut hasher);
+        hasher.finish()
+    }
+
     fn read(&mut self, record: &FactRecord) {
         let node = record.node.0.wrapping_sub(1) as usize;
         if node >= self.nodes.len()
@@ -186,8 +211,7 @@ impl Finder {
             let log = &self.checker.nodes[other].log;
             self.checker.may_vote(other) && !log.is_unknown(index) && log.id_at(index) != id
         };
-        let is_unsafe = self.checker.replicas().any(lacks_it)
-            && self.checker.replicas().all(|other| self.checker.is_exact(other));
+        let is_unsafe = self.checker.replicas().any(lacks_it) && self.checker.are_all_exact();
         is_unsafe.then_some(Departure::OldTermCommit { term, index, of_entry })
     }
 

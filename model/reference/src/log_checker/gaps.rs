@@ -16,7 +16,7 @@ use std::ops::Range;
 pub(super) struct Gap {
     pub indexes: Range<u64>,
     /// The clause that breaks if one of them is applied later.
-    clause: Clause,
+    pub clause: Clause,
     node: NodeId,
     time: Time,
 }

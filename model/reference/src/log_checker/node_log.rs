@@ -130,7 +130,7 @@ pub struct NodeLog<K: ListKind> {
     /// The entries up to this index are unknown.
     unknown_until: u64,
     /// The highest value that `unknown_until` has ever had.
-    ever_unknown_until: u64,
+    pub(super) ever_unknown_until: u64,
     /// The entries after `unknown_until`.
     ids: K::List<EntryId>,
 }

@@ -6,7 +6,9 @@ use super::{LogChecker, NodeRecord};
 use crate::clause::{CheckResult, Clause, Contradiction};
 use crate::fact::{Accuracy, Entry, FactRecord};
 use schism_history::id::NodeId;
+use schism_history::internal::hasher::StableHasher;
 use schism_history::time::Time;
+use std::hash::Hash;
 
 /// The knowledge about a node that only programs need.
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,6 +30,14 @@ struct GrantedVote {
     time: Time,
     /// The vote was durable before any later life of the voter began.
     incarnation: u32,
+}
+
+impl ProgramRecord {
+    /// Hashes everything that can influence how later facts are judged.
+    pub(super) fn hash_into(&self, hasher: &mut StableHasher) {
+        let granted = self.granted.map(|vote| (vote.term, vote.candidate, vote.incarnation));
+        (self.accuracy, self.has_booted, self.was_replaced, granted).hash(hasher);
+    }
 }
 
 /// Whether two terms or digests can be equal.
@@ -56,6 +66,11 @@ impl<K: ListKind> LogChecker<K> {
     #[inline]
     pub(super) fn is_exact(&self, node: usize) -> bool {
         self.accuracy(node) == Accuracy::Exact
+    }
+
+    /// Whether no node can have acted on something that it has not reported.
+    pub(super) fn are_all_exact(&self) -> bool {
+        self.replicas().all(|node| self.is_exact(node))
     }
 
     /// Whether the entries that a node has reported are its log.

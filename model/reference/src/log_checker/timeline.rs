@@ -79,6 +79,7 @@ impl<K: ListKind> LogChecker<K> {
             known.sort_unstable();
             known.hash(&mut hasher);
         }
+        (self.committed.len(), self.applied.len()).hash(&mut hasher);
         for committed in self.committed.iter() {
             (self.term_of(committed.entry), committed.term).hash(&mut hasher);
         }
@@ -87,17 +88,19 @@ impl<K: ListKind> LogChecker<K> {
         }
         self.highest_restored_index.hash(&mut hasher);
         self.requests.hash_into(&mut hasher);
-        self.configs.hash_into(&mut hasher);
+        self.configs.hash_into(&mut hasher, |id| self.term_of(id));
         let mut snapshots: Vec<_> = self.snapshots.iter().map(SnapshotRecord::key).collect();
         snapshots.sort_unstable();
         snapshots.hash(&mut hasher);
-        self.gaps.iter().for_each(|gap| gap.indexes.hash(&mut hasher));
+        self.gaps.iter().for_each(|gap| (&gap.indexes, gap.clause).hash(&mut hasher));
         for choice in self.chosen.iter() {
             choice.map(|it| (it.value, it.epoch)).hash(&mut hasher);
         }
         self.quorums.all.iter().for_each(|it| it.0.hash(&mut hasher));
-        (self.quorums.has_changed, self.protocol, self.is_by_slot).hash(&mut hasher);
+        (self.quorums.has_changed, self.protocol, self.is_by_slot, self.has_fixed_members)
+            .hash(&mut hasher);
         self.owners.hash_into(&mut hasher);
+        self.programs.iter().for_each(|program| program.hash_into(&mut hasher));
         hasher.finish()
     }
 
@@ -108,13 +111,18 @@ impl<K: ListKind> LogChecker<K> {
         (restarted(member.vote_since.1), member.current_term, member.elected_term).hash(hasher);
         (member.must_keep_index, member.commit, member.applied, member.reports_applied)
             .hash(hasher);
-        (member.log.known(), member.log.last()).hash(hasher);
+        (member.log.known(), member.log.last(), member.log.ever_unknown_until).hash(hasher);
         for index in 1..=member.log.last() {
             self.term_of(member.log.id_at(index)).hash(hasher);
         }
         member.config_usage.hash_into(hasher);
         let votes = &member.votes;
-        (votes.is_recovering, votes.listed_after, votes.newest.map(|it| it.entry.term))
+        (
+            votes.is_recovering,
+            votes.listed_after,
+            votes.newest.map(|it| it.entry.term),
+            votes.slots.len(),
+        )
             .hash(hasher);
         for vote in votes.slots.iter() {
             (self.term_of(vote.id), votes.is_recovering && votes.is_confirmed(vote)).hash(hasher);
