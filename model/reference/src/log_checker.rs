@@ -527,7 +527,13 @@ impl<K: ListKind> LogChecker<K> {
         if same && index == last {
             return Ok(());
         }
-        if member.is_leader() {
+        // An in-sync follower truncates without appending, so it may have removed these before its election.
+        let may_be_gone = self.protocol == Some(Protocol::InSync)
+            && self
+                .entries
+                .entry(member.log.id_at(last))
+                .is_none_or(|it| it.term < member.elected_term);
+        if member.is_leader() && !may_be_gone {
             let entry = self.entries.entry(old);
             let contradiction = Contradiction::Log { leads: member.elected_term, last, entry };
             self.skipped.refuse(Clause::LeaderOnlyAppends, record, contradiction)?;

@@ -56,7 +56,7 @@ impl<K: ListKind> LogChecker<K> {
         self.quorums.has_changed |= previous.is_some_and(|(old, _)| old != new);
         let is_same_life = |(_, incarnation): &(Quorums, u32)| *incarnation == record.incarnation;
         let own = previous.filter(is_same_life).map(|(old, _)| old);
-        let is_initial = !self.quorums.has_changed && self.replicas().all(|it| self.is_exact(it));
+        let is_initial = !self.quorums.has_changed && self.are_all_exact();
         let others = self.quorums.all.iter().filter(|it| is_initial && it.0.voters == new.voters);
         let others = others.map(|&(quorums, node, time)| (quorums, Some((node, time))));
         let own = [new].into_iter().chain(own.filter(|_| !self.is_logged(node)));
@@ -112,6 +112,10 @@ impl<K: ListKind> LogChecker<K> {
     ) -> Option<Contradiction> {
         if !self.quorums.all.is_empty() {
             return self.missing_sized_quorum(holders, |it| it.commit);
+        }
+        // A follower learns of commits from a leader, which may use voters that it has yet to report.
+        if !self.configs.is_empty() && !self.nodes[node].is_leader() && !self.are_all_exact() {
+            return None;
         }
         match self.commit_rule() {
             CommitRule::Unknown => None,
@@ -201,7 +205,9 @@ impl<K: ListKind> LogChecker<K> {
         };
         let nodes = config.voters.iter().filter(lacks_it).collect::<NodeSet>().0;
         let is_in_snapshot = self.snapshots.last().is_some_and(|it| it.index >= index);
-        if self.protocol != Some(Protocol::InSync) || nodes == 0 || is_in_snapshot {
+        // The entry may have been committed by a later set, if its leader reports late.
+        let is_certain = nodes != 0 && !is_in_snapshot && self.are_all_exact();
+        if self.protocol != Some(Protocol::InSync) || !is_certain {
             return Ok(());
         }
         let contradiction =

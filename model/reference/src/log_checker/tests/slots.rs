@@ -1,7 +1,7 @@
 //! Tests the clauses of single slots, sizes of quorums, in-sync sets and leases, each with a similar run that passes.
 
 use super::{N1, N2, N3, appended};
-use crate::fact::{Config, Entry, Fact, FactRecord, NodeSet, Quorums};
+use crate::fact::{Accuracy, Config, Entry, Fact, FactRecord, NodeSet, Quorums};
 use crate::{Clause, FastLogChecker, NodeId, Protocol, Time};
 use Fact::{Applied, Booted, Committed, Elected, Recovering, Released, Truncated};
 
@@ -186,6 +186,29 @@ fn a_commit_needs_all_that_are_in_sync_and_a_new_member_needs_the_commits() {
     assert_eq!(in_sync(&[(N2, LOGS[5].1), grown]), None);
     // A follower learns of an old set late.
     assert_eq!(in_sync(&[(N3, all.1)]), None);
+}
+
+#[test]
+fn a_leader_that_reports_late_may_have_committed_with_fewer_voters() {
+    let program = |accuracy| [(N1, Fact::Program { accuracy, is_replaced: false })];
+    let learned = [(N2, configured(0, 0b111)), (N2, LOGS[5].1), (N2, Committed { index: 1 })];
+    let in_sync = |accuracy, facts| broken(Protocol::InSync, &[&program(accuracy), LOGS, facts]);
+    assert_eq!(in_sync(Accuracy::Exact, &learned), Some(Clause::CommitNeedsQuorum));
+    assert_eq!(in_sync(Accuracy::Durable, &learned), None);
+    let outdated_set = [&learned[..], &[(N3, configured(1, 0b111))]].concat();
+    assert_eq!(in_sync(Accuracy::Durable, &outdated_set), None);
+}
+
+#[test]
+fn an_in_sync_leader_may_have_truncated_its_log_as_a_follower_without_a_fact() {
+    let elected = [(N1, promised(3)), (N1, Elected { term: 3 }), (N1, appended(1, 3, 9))];
+    assert_eq!(broken(Protocol::Raft, &[LOGS, &elected]), Some(Clause::LeaderOnlyAppends));
+    assert_eq!(broken(Protocol::InSync, &[LOGS, &elected]), None);
+    let again = [(N1, appended(1, 3, 8))];
+    assert_eq!(
+        broken(Protocol::InSync, &[LOGS, &elected, &again]),
+        Some(Clause::LeaderOnlyAppends)
+    );
 }
 
 #[test]
