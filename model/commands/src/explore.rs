@@ -25,7 +25,9 @@ pub(crate) fn explore(
     program: &Program,
     console: &mut Console<'_, '_>,
 ) -> Result<Exit, CliError> {
-    let is_model = MODELS.iter().any(|model| model.name == args.model);
+    // A user's target may have the name of a protocol. An option for models then selects the model.
+    let is_target = cli.entry(&args.model).is_some() && option_for_models(args, false).is_none();
+    let is_model = !is_target && MODELS.iter().any(|model| model.name == args.model);
     if !is_model && let Some(result) = explore_nodes(cli, args, program, console) {
         return result;
     }

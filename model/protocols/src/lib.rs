@@ -1,11 +1,13 @@
 //! Models of replication and membership protocols, and an exhaustive search of their states.
 //!
-//! [`raft`], [`isr`] (in-sync replication) and [`swim`] are models of whole protocols. [`search`]
+//! [`raft`], [`isr`] (in-sync replication) and [`swim`] are models of whole protocols, and [`families`]
+//! has a small one for each way to replicate. [`search`]
 //! visits every state that a model can reach. The rest compares real nodes with a model: whether
 //! they do only what it allows ([`Raft`], [`CustomModel`]), how many of its transitions their runs
 //! take ([`RaftCoverage`]), and how far they can follow its paths ([`follow_paths()`]).
 
 pub mod bit_packing;
+pub mod families;
 mod follow_paths;
 pub mod isr;
 mod path_drawing;

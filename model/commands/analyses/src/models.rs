@@ -3,20 +3,35 @@
 
 use schism::explorer::Explorer;
 use schism_core::campaign::StopFlag;
+use schism_protocols::families::{FAMILIES, Family, FamilyModel};
 use schism_protocols::isr::Isr;
 use schism_protocols::protocol_model::{Bound, ProtocolModel};
 use schism_protocols::raft::Raft;
 use schism_protocols::search::{
-    ExplorationEnd, LivenessProperty, LivenessResult, Packing, Path, Progress, PropertyResult,
-    check_liveness_while,
+    ExplorationEnd, ExploreBuilder, LivenessProperty, LivenessResult, Packing, Path, Progress,
+    PropertyResult, check_liveness_while,
 };
 use schism_protocols::swim::Swim;
 use schism_protocols::symmetry::RenameNodes;
+use stateright::Model;
+use std::fmt::Debug;
+use std::hash::Hash;
 use std::time::{Duration, Instant};
 
 /// All models that `explore` knows.
-pub static MODELS: [ModelEntry; 3] =
-    [ModelEntry::new::<Raft>(), ModelEntry::new::<Isr>(), ModelEntry::new::<Swim>()];
+pub static MODELS: [ModelEntry; 3 + FAMILIES.len()] = [
+    ModelEntry::new::<Raft>(),
+    ModelEntry::new::<Isr>(),
+    ModelEntry::new::<Swim>(),
+    ModelEntry::of_family::<0>(),
+    ModelEntry::of_family::<1>(),
+    ModelEntry::of_family::<2>(),
+    ModelEntry::of_family::<3>(),
+    ModelEntry::of_family::<4>(),
+    ModelEntry::of_family::<5>(),
+    ModelEntry::of_family::<6>(),
+    ModelEntry::of_family::<7>(),
+];
 
 /// Searches the states of a model, and reports its progress to the callback.
 type ExploreFn = fn(&SearchOptions, &mut dyn FnMut(&Progress)) -> SearchReport;
@@ -47,6 +62,23 @@ impl ModelEntry {
             default_liveness_bounds: |bug| P::liveness().map(|_| P::default_liveness_bounds(bug)),
             explore: explore::<P>,
             open: |options, port| Explorer::open(P::new(&options.bounds, options.bug), port),
+        }
+    }
+
+    /// The entry for one of [`FAMILIES`]. Its functions are pointers, which cannot capture an index.
+    const fn of_family<const INDEX: usize>() -> ModelEntry {
+        let Family { name, summary, bounds, bugs, .. } = *FAMILIES[INDEX];
+        ModelEntry {
+            name,
+            summary,
+            bounds,
+            bugs,
+            default_bounds: |bug| FAMILIES[INDEX].default_bounds(bug),
+            default_liveness_bounds: |_| None,
+            explore: |options, progress| explore_family(FAMILIES[INDEX], options, progress),
+            open: |options, port| {
+                Explorer::open(FAMILIES[INDEX].model(&options.bounds, options.bug), port)
+            },
         }
     }
 }
@@ -140,10 +172,41 @@ fn explore<P: ProtocolModel>(
     if let Some(live) = P::liveness().filter(|_| options.liveness) {
         return check_liveness(&live, options, progress);
     }
-    let model = P::new(&options.bounds, options.bug);
-    let mut search = schism_protocols::search::explore(P::new(&options.bounds, options.bug))
-        .jobs(options.jobs)
-        .stop(&options.stop);
+    let model = || P::new(&options.bounds, options.bug);
+    let mut search = schism_protocols::search::explore(model());
+    if let Some((pack, unpack)) = P::codec() {
+        search = search.packed(Packing { pack, unpack });
+    }
+    if options.symmetry {
+        search = search.symmetry(RenameNodes::representative);
+    }
+    run_search(P::NAME, &model(), search, P::rule, options, progress)
+}
+
+fn explore_family(
+    family: &'static Family,
+    options: &SearchOptions,
+    progress: &mut dyn FnMut(&Progress),
+) -> SearchReport {
+    let model = family.model(&options.bounds, options.bug);
+    let search = schism_protocols::search::explore(model.clone());
+    let report = run_search(family.name, &model, search, FamilyModel::rule, options, progress);
+    SearchReport { symmetry: false, ..report }
+}
+
+fn run_search<M>(
+    name: &'static str,
+    model: &M,
+    search: ExploreBuilder<M>,
+    rule: fn(&str) -> Option<(&'static str, &'static str)>,
+    options: &SearchOptions,
+    progress: &mut dyn FnMut(&Progress),
+) -> SearchReport
+where
+    M: Model<State: Clone + Debug + Hash + PartialEq + Send + Sync, Action: Debug + PartialEq>
+        + Sync,
+{
+    let mut search = search.jobs(options.jobs).stop(&options.stop);
     if let Some(time) = options.time {
         search = search.time(time);
     }
@@ -153,37 +216,33 @@ fn explore<P: ProtocolModel>(
     if let Some(levels) = options.levels {
         search = search.levels_max(levels);
     }
-    if let Some((pack, unpack)) = P::codec() {
-        search = search.packed(Packing { pack, unpack });
-    }
-    if options.symmetry {
-        search = search.symmetry(RenameNodes::representative);
-    }
     let outcome = search.run(progress);
     let properties = outcome.findings.into_iter().map(|(name, finding)| {
         let finding = match finding {
             PropertyResult::Holds => PropertyFinding::Holds,
-            PropertyResult::Violated(path) => violation(&model, &path, None),
+            PropertyResult::Violated(path) => violation(model, &path, None),
             PropertyResult::Reached(path) => PropertyFinding::Reached(path.steps.len()),
             PropertyResult::Unreachable => PropertyFinding::Unreachable,
             PropertyResult::Unknown => PropertyFinding::Unknown,
             PropertyResult::NotChecked => PropertyFinding::NotChecked,
         };
-        PropertyReport { name, finding, rule: P::rule(name) }
+        PropertyReport { name, finding, rule: rule(name) }
     });
-    new_report::<P>(options, outcome.end, outcome.progress, properties.collect())
+    new_report(name, options, outcome.end, outcome.progress, properties.collect())
 }
 
-fn new_report<P: ProtocolModel>(
+fn new_report(
+    name: &'static str,
     options: &SearchOptions,
     end: ExplorationEnd,
     progress: Progress,
     properties: Vec<PropertyReport>,
 ) -> SearchReport {
+    let entry = MODELS.iter().find(|entry| entry.name == name).expect("each model has an entry");
     SearchReport {
-        model: P::NAME,
-        bug: options.bug.map(|index| P::BUGS[index].0),
-        bounds: P::BOUNDS.iter().map(|bound| bound.name).zip(options.bounds.clone()).collect(),
+        model: name,
+        bug: options.bug.map(|index| entry.bugs[index].0),
+        bounds: entry.bounds.iter().map(|bound| bound.name).zip(options.bounds.clone()).collect(),
         symmetry: options.symmetry,
         fairness: None,
         end,
@@ -193,7 +252,7 @@ fn new_report<P: ProtocolModel>(
 }
 
 /// Describes a path to a violation, and the cycle behind it if liveness was checked.
-fn violation<P: ProtocolModel>(
+fn violation<P: Model<State: Debug + PartialEq, Action: Debug + PartialEq>>(
     model: &P,
     path: &Path<P::State, P::Action>,
     cycle: Option<&[(P::Action, P::State)]>,
@@ -264,6 +323,6 @@ fn check_liveness<P: ProtocolModel>(
     let last = last.expect("the first state is always reported");
     let progress = Progress { time: started.elapsed(), ..last };
     let properties = vec![PropertyReport { name: property.name, finding, rule: None }];
-    let report = new_report::<P>(options, end, progress, properties);
+    let report = new_report(P::NAME, options, end, progress, properties);
     SearchReport { symmetry: false, fairness: Some(property.assumption), ..report }
 }

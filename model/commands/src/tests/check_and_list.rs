@@ -43,6 +43,7 @@ fn everything_is_listed_in_columns_and_as_json() {
         ("list properties", "                 one leader in a term\n"),
         ("list sabotage", "  timers never fire          no timer ever fires\n"),
         ("list models", "terms:3, the highest term\n"),
+        ("list models", "  no-fencing: the store does not compare tokens\n"),
         ("list lazy", "  caught by linearizable\n"),
         ("list mutant:lazy", "mutant:lazy: what it acknowledges is not synced\n"),
     ] {

@@ -1,7 +1,7 @@
 //! Tests of `explore --headless`: text, JSON and exit codes.
 
 use super::replay::LOST;
-use super::{Folder, Ran, run};
+use super::{Folder, Ran, command, run, run_of, store};
 use serde_json::Value;
 
 fn json_of(model: &str, words: &[&str]) -> (u8, Value) {
@@ -54,6 +54,34 @@ fn exploring_a_planted_bug_exits_with_1_and_prints_a_shortest_path() {
 }
 
 #[test]
+fn the_model_of_each_family_can_be_explored() {
+    for family in schism_protocols::families::FAMILIES {
+        let (code, found) = json_of(family.name, &["--bounds", "nodes:2,restarts:0"]);
+        assert_eq!(
+            (code, &found["model"], &found["symmetry"]),
+            (0, &family.name.into(), &false.into())
+        );
+    }
+    let Ran { code, out, err } = run(&["explore", "chain", "--headless", "--bug", "head-commits"]);
+    assert_eq!((code, err.as_str()), (1, ""));
+    assert!(out.starts_with("chain with head-commits: FAILED, a commit needs a quorum\n"), "{out}");
+    assert!(out.contains("\n  1  n1 appends request 1\n  2  n1 commits up to 1\n"), "{out}");
+    assert!(out.lines().all(|line| line.chars().count() <= 80), "{out}");
+}
+
+#[test]
+fn a_target_with_the_name_of_a_model_is_explored_unless_an_option_is_for_models() {
+    let command = command().check("lease", "a user's own target", store(false));
+    let explore = |words: &[&str]| run_of(&command, &[&["explore", "lease"], words].concat(), "");
+    assert_eq!(explore(&["--headless", "--states", "1"]).code, 3);
+    // The model needs two nodes. The target gets as far as the port, which is taken.
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("there is a free port");
+    let port = taken.local_addr().expect("it is bound").port().to_string();
+    let ran = explore(&["--nodes", "1", "--port", &port]);
+    assert!(ran.code == 2 && !ran.err.contains("nodes: expected from 2"), "{}", ran.err);
+}
+
+#[test]
 fn a_search_that_hits_a_limit_exits_with_3() {
     let (code, found) = json(&["--states", "10"]);
     assert_eq!(
@@ -98,7 +126,7 @@ fn soak_a_liveness_violation_is_printed_as_a_path_and_a_cycle() {
 }
 
 #[test]
-fn each_model_has_a_liveness_property() {
+fn each_detailed_model_has_a_liveness_property() {
     let found = ["isr", "swim"].map(|model| {
         let (code, found) = json_of(model, &["--liveness"]);
         assert_eq!((code, &found["verdict"]), (0, &"pass".into()), "{found:#}");
@@ -109,7 +137,7 @@ fn each_model_has_a_liveness_property() {
 
 #[test]
 #[ignore = "needs some seconds"]
-fn each_model_has_a_bug_that_violates_liveness() {
+fn each_detailed_model_has_a_bug_that_violates_liveness() {
     let found = [["isr", "out-for-good"], ["swim", "old-news-believed"]].map(|[model, bug]| {
         let ran = run(&["explore", model, "--headless", "--liveness", "--bug", bug]);
         assert_eq!((ran.code, ran.err.as_str()), (1, ""));
@@ -130,6 +158,7 @@ fn unknown_names_and_bounds_exit_with_2() {
         (&["explore", "raft", "--headless", "--bounds", "terms"], "terms:3,requests:2"),
         (&["explore", "raft", "--headless", "--bounds", "terms:2,terms:3"], "terms: given twice"),
         (&["explore", "raft", "--nodes", "3", "--bounds", "nodes:4"], "nodes: given twice"),
+        (&["explore", "zab", "--headless", "--liveness"], "zab has no liveness property"),
         (&["explore", "raft", "--json"], "--headless"),
         (
             &["explore", "raft", "--target", "store"],
