@@ -44,6 +44,8 @@ mod lagging_views;
 mod later_changes;
 mod listeners;
 #[cfg(simulated_kernel)]
+mod locks;
+#[cfg(simulated_kernel)]
 mod log_patterns;
 mod lost_work;
 mod machines;
