@@ -75,7 +75,14 @@ pub type Definition = (&'static str, &'static [&'static str], &'static [&'static
 pub fn is_key(written: &str, field: &str) -> bool {
     let letters =
         |text| str::chars(text).filter(|c| !"_-".contains(*c)).map(|c| c.to_ascii_lowercase());
-    written == field || letters(written).eq(letters(field))
+    // Most keys differ in their first letter, which is much quicker to see.
+    let may_match = match (written.as_bytes(), field.as_bytes()) {
+        ([first, ..], [other, ..]) => {
+            !first.is_ascii_alphabetic() || first.eq_ignore_ascii_case(other)
+        }
+        _ => true,
+    };
+    may_match && (written == field || letters(written).eq(letters(field)))
 }
 
 impl ReportedFact {
