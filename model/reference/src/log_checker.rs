@@ -303,7 +303,7 @@ impl<K: ListKind> LogChecker<K> {
                 && id == committed.entry
                 && self.entries.get(id).entry.term == committed.term
         };
-        (low..=high).rev().find(is_permanent).unwrap_or(0)
+        (low.max(log.first_known())..=high).rev().find(is_permanent).unwrap_or(0)
     }
 
     fn check_start(

@@ -15,6 +15,10 @@ use std::hash::Hash;
 /// The term of a commit if it is unknown.
 pub(crate) const UNKNOWN_TERM: u64 = u64::MAX;
 
+/// A commit bounds the term of this number of entries that its node's log does not show. Without a limit, each restart
+/// would visit the whole history.
+const LOOK_BACK: u64 = 256;
+
 /// An index that was reported committed.
 #[derive(Clone, Copy, Debug)]
 pub struct CommittedEntry {
@@ -53,7 +57,9 @@ impl<K: ListKind> LogChecker<K> {
             )?;
         }
         let known = self.committed.len() as u64;
-        for i in before.unwrap_or(0) + 1..=index.min(known) {
+        let last = index.min(known);
+        let skipped = self.nodes[node].log.first_known().min(last).saturating_sub(LOOK_BACK);
+        for i in before.unwrap_or(0).max(skipped) + 1..=last {
             self.check_repeated_commit(node, record, i)?;
         }
         if index > known {

@@ -46,7 +46,7 @@ struct CandidateVotes {
 pub(crate) struct Configurations<K: ListKind> {
     /// Ordered by index.
     records: K::List<ConfigRecord>,
-    /// Ordered by the first vote of each candidate.
+    /// Ordered by term.
     votes: K::List<CandidateVotes>,
     /// The highest term of any node when the first configuration was reported. Votes up to this
     /// term were not recorded.
@@ -147,11 +147,24 @@ impl<K: ListKind> Configurations<K> {
 
     /// A different configuration that was applied at an index above `low` and up to `high`.
     fn find_skipped(&self, low: u64, high: u64, config: Config) -> Option<&ConfigRecord> {
-        let between = |other: &&ConfigRecord| low < other.index && other.index <= high;
-        self.records
-            .iter()
-            .filter(between)
-            .find(|other| !other.not_applied && other.config != config)
+        self.between(low + 1, high).find(|other| !other.not_applied && other.config != config)
+    }
+
+    /// The configurations from index `low` up to `high`.
+    fn between(&self, low: u64, high: u64) -> impl Iterator<Item = &ConfigRecord> {
+        let first = self.records.position_from_end(|other| other.index >= low);
+        self.records.iter().skip(first).take_while(move |other| other.index <= high)
+    }
+
+    /// Adds voters to those of a candidate.
+    fn add_votes(&mut self, new: CandidateVotes) {
+        let first = self.votes.position_from_end(|votes| votes.term >= new.term);
+        let is_same = |it: &CandidateVotes| (it.term, it.candidate) == (new.term, new.candidate);
+        let known = self.votes.iter().skip(first).position(is_same);
+        match known {
+            Some(offset) => self.votes[first + offset].voters |= new.voters,
+            None => self.votes.insert(first, new),
+        }
     }
 
     /// A conflicting configuration at the same index: from the same entry, or if both were applied.
@@ -159,7 +172,7 @@ impl<K: ListKind> Configurations<K> {
         let same_entry = |other: &ConfigRecord| new.entry.is_known() && other.entry == new.entry;
         let both =
             |other: &&ConfigRecord| same_entry(other) || !(other.not_applied || new.not_applied);
-        let mut at = self.records.iter().filter(|other| other.index == new.index);
+        let mut at = self.between(new.index, new.index);
         at.find(|other| other.config != new.config && both(other))
     }
 
@@ -319,7 +332,7 @@ impl<K: ListKind> LogChecker<K> {
         });
         if voters > 0 {
             let voters = voters.into();
-            self.configs.votes.push(CandidateVotes { term, candidate, voters });
+            self.configs.add_votes(CandidateVotes { term, candidate, voters });
         }
     }
 
@@ -375,6 +388,7 @@ impl<K: ListKind> LogChecker<K> {
         self.configs
             .records
             .iter()
+            .rev()
             .filter(within)
             .any(|other| other.config.is_quorum(NodeSet(nodes)))
     }
@@ -402,12 +416,7 @@ impl<K: ListKind> LogChecker<K> {
             return;
         }
         let bit = 1_u64.checked_shl(node as u32).unwrap_or(0);
-        let same = |votes: &CandidateVotes| votes.term == term && votes.candidate == candidate;
-        let known = self.configs.votes.iter().rposition(same);
-        match known {
-            Some(position) => self.configs.votes[position].voters |= bit,
-            None => self.configs.votes.push(CandidateVotes { term, candidate, voters: bit }),
-        }
+        self.configs.add_votes(CandidateVotes { term, candidate, voters: bit });
     }
 
     /// The configuration of a cluster whose members never change, if this candidate has reported its own vote. A protocol

@@ -230,10 +230,9 @@ impl DepartureFinder {
                 let other = candidate.0.wrapping_sub(1) as usize;
                 let (_, end) = self.nodes.get(other)?.candidacy.filter(|it| it.0 == term)?;
                 // Followers of some libraries store their leader as their vote.
-                let has_won =
-                    self.checker.leaders.iter().any(|it| {
-                        it.term == term && it.time < self.checker.nodes[node].vote_since.0
-                    });
+                let mut recent = self.checker.leaders.iter().rev().take_while(|it| it.term >= term);
+                let voted_at = self.checker.nodes[node].vote_since.0;
+                let has_won = recent.any(|it| it.term == term && it.time < voted_at);
                 let (of_candidate, own) = (end?, own.min(self.log_end(node)?));
                 if has_won || !self.checker.is_gapless(other) || self.checker.entries.is_empty() {
                     return None;
@@ -278,7 +277,7 @@ impl DepartureFinder {
         let last = log.known().then(|| log.last())?;
         let of_snapshot = || {
             let mut keys = self.checker.snapshots.iter().map(super::SnapshotRecord::key);
-            keys.find(|(index, term, _)| *index == last && *term != Entry::UNKNOWN)
+            keys.rfind(|(index, term, _)| *index == last && *term != Entry::UNKNOWN)
                 .map(|(_, term, _)| term)
         };
         let term = self.entry_at(node, last).map(|entry| entry.term).or_else(of_snapshot);

@@ -35,10 +35,17 @@ impl<K: ListKind> LogChecker<K> {
             let before = if clause == Clause::AppliedInOrder { index } else { indexes.start } - 1;
             return self.skipped.refuse(clause, record, Contradiction::Index(before));
         }
-        if self.gaps.iter().all(|gap| gap.indexes != indexes) {
-            self.gaps.push(Gap { indexes, clause, node: record.node, time: record.time });
+        if self.gaps_beyond(indexes.start).all(|gap| gap.indexes != indexes) {
+            let position = self.gaps.position_from_end(|gap| gap.indexes.end > indexes.end);
+            self.gaps
+                .insert(position, Gap { indexes, clause, node: record.node, time: record.time });
         }
         Ok(())
+    }
+
+    /// The gaps that reach this index or lie above it. All gaps are ordered by their ends.
+    fn gaps_beyond(&self, index: u64) -> impl Iterator<Item = &Gap> {
+        self.gaps.iter().skip(self.gaps.position_from_end(|gap| gap.indexes.end > index))
     }
 
     fn must_apply(&self, node: usize, index: u64) -> bool {
@@ -54,7 +61,7 @@ impl<K: ListKind> LogChecker<K> {
     /// Checks that no node has passed over the index that `record` reports as applied.
     #[inline]
     pub(super) fn check_outside_gaps(&self, record: &FactRecord, index: u64) -> CheckResult {
-        self.gaps.iter().filter(|gap| gap.indexes.contains(&index)).try_for_each(|gap| {
+        self.gaps_beyond(index).filter(|gap| gap.indexes.contains(&index)).try_for_each(|gap| {
             let contradiction = Contradiction::Gap { node: gap.node, time: gap.time };
             self.skipped.refuse(gap.clause, record, contradiction)
         })

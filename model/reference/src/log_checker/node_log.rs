@@ -51,7 +51,7 @@ pub struct KnownEntry {
 /// All entries that any node ever reported durable.
 #[derive(Clone, Debug)]
 pub struct EntryTable<K: ListKind> {
-    /// For each index the start of a linked list of its entries, newest first.
+    /// For each index the start of a linked list of its entries, the highest term first.
     heads: K::List<EntryId>,
     rows: K::List<KnownEntry>,
 }
@@ -101,7 +101,8 @@ impl<K: ListKind> EntryTable<K> {
     /// The id of the entry with this index and term, if it was reported.
     #[inline]
     pub fn find(&self, index: u64, term: u64) -> Option<EntryId> {
-        self.ids_at(index).find(|id| self.get(*id).entry.term == term)
+        let id = self.ids_at(index).find(|id| self.get(*id).entry.term <= term);
+        id.filter(|id| self.get(*id).entry.term == term)
     }
 
     /// Adds an entry that no node has reported before.
@@ -116,7 +117,13 @@ impl<K: ListKind> EntryTable<K> {
         let at = index as usize - 1;
         self.heads.grow_to(at + 1, &EntryId::UNKNOWN);
         let id = EntryId(self.rows.len() as u32);
-        let next = std::mem::replace(&mut self.heads[at], id);
+        let later =
+            self.ids_at(index).take_while(|it| self.get(*it).entry.term > entry.term).last();
+        let link = match later {
+            Some(later) => &mut self.get_mut(later).next,
+            None => &mut self.heads[at],
+        };
+        let next = std::mem::replace(link, id);
         self.rows.push(KnownEntry { entry, predecessor, holders: 0, node, time, next });
         id
     }
@@ -151,6 +158,12 @@ impl<K: ListKind> NodeLog<K> {
     #[inline]
     pub fn last(&self) -> u64 {
         self.unknown_until + self.ids.len() as u64
+    }
+
+    /// The lowest index at which an entry can be known; `u64::MAX` if the whole log is unknown.
+    #[inline]
+    pub fn first_known(&self) -> u64 {
+        if self.known { self.unknown_until.saturating_add(1) } else { u64::MAX }
     }
 
     /// Whether the log may have an entry at this index whose contents are unknown.

@@ -286,7 +286,7 @@ impl<K: ListKind> LogChecker<K> {
             self.check_same_choice(record, slot, known, choice.value)?;
         }
         let is_later = |id: &EntryId| self.entries.get(*id).entry.term > choice.epoch;
-        let mut later = self.entries.ids_at(slot).filter(is_later);
+        let mut later = self.entries.ids_at(slot).take_while(is_later);
         if let Some(id) = later.find(|id| !self.has_value(*id, choice.value)) {
             self.skipped.refuse(Clause::ChosenValueStays, record, self.acceptance(slot, id))?;
         }
