@@ -1,10 +1,7 @@
 //! Splits what a node appends to its file of facts into JSON objects.
 
-use schism_linux_types::fact_of_object;
+use schism_recording::fact_reader::json::{Members, fact_of_object};
 use schism_reference::fact::ReportedFact;
-use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
-use serde_json::Value;
-use std::fmt;
 
 /// The variable with the path of the file.
 pub const FACTS_VARIABLE: &str = "SCHISM_FACTS";
@@ -17,30 +14,6 @@ const QUOTE_MAX: usize = 200;
 #[derive(Default)]
 pub struct FactFile {
     unfinished: Vec<u8>,
-}
-
-/// An object whose members keep their order.
-struct Members(Vec<(String, Value)>);
-
-impl<'de> Deserialize<'de> for Members {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Members, D::Error> {
-        deserializer.deserialize_map(Members(Vec::new()))
-    }
-}
-
-impl<'de> Visitor<'de> for Members {
-    type Value = Members;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Members, A::Error> {
-        while let Some(member) = map.next_entry()? {
-            self.0.push(member);
-        }
-        Ok(self)
-    }
 }
 
 fn quote(text: &str) -> String {

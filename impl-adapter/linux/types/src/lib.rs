@@ -12,7 +12,7 @@ pub use addresses::{Addresses, GATEWAY, PublishedPort, address_after, address_of
 pub use alias::Alias;
 pub use container::{Base, Container, JobRoot, Mount, SharedUse, SharedUseKind, User};
 pub use image::{ImageFile, ImageRoot, Listing, follow_links};
-pub use output::{fact_of_object, without_colours};
+pub use output::without_colours;
 
 /// The path of a node's folder, as its program sees it.
 pub const FOLDER: &str = "/schism/data";

@@ -4,6 +4,8 @@
 //! before. It does not judge. A [`Fact::Program`] tells the reference model how far it may trust the rest.
 
 mod fields;
+#[cfg(feature = "json")]
+pub mod json;
 #[cfg(test)]
 mod tests;
 
@@ -180,6 +182,18 @@ impl FactReader {
         }
     }
 
+    /// A reader for nodes that have only these names, and those that they give themselves.
+    #[must_use]
+    pub fn with_names(names: &[String], accuracy_max: Accuracy) -> FactReader {
+        let mut reader = FactReader::new(names.iter().map(|_| None), &[], accuracy_max);
+        for (index, name) in names.iter().enumerate() {
+            reader.nodes[index].aliases = vec![name.clone()];
+            let own_names = reader.own_names.entry(None).or_default();
+            own_names.insert(name.clone(), NodeId::from_index(index));
+        }
+        reader
+    }
+
     /// Notes that a node starts. See [`FactSource::has_logged_facts`](schism_core::fault::FactSource::has_logged_facts).
     pub fn begin_life(&mut self, id: NodeId, incarnation: u32, has_logged_facts: bool) {
         let node = &mut self.nodes[id.index()];
@@ -271,7 +285,8 @@ impl FactReader {
         })
     }
 
-    fn try_read<S: Spec>(
+    /// Like [`FactReader::read_line`], for a caller that stops at a wrong line.
+    pub fn try_read<S: Spec>(
         &mut self,
         id: NodeId,
         line: &ReportedFact,
