@@ -19,6 +19,7 @@ impl HistoryFolder {
         std::fs::create_dir_all(&folder).expect("the temporary folder can be written");
         std::fs::write(folder.join("store.jsonl"), blocks("json")[0]).expect("as above");
         std::fs::write(folder.join("skew.jsonl"), blocks("json")[1]).expect("as above");
+        std::fs::write(folder.join("facts.jsonl"), blocks("json")[2]).expect("as above");
         HistoryFolder(folder)
     }
 
@@ -60,7 +61,7 @@ impl Drop for HistoryFolder {
 fn the_page_on_histories_shows_what_its_commands_print() {
     let folder = HistoryFolder::new();
     let commands: Vec<&str> = blocks("console").iter().flat_map(|block| block.lines()).collect();
-    assert_eq!(commands.len(), 8);
+    assert_eq!(commands.len(), 9);
     let ran: Vec<(u8, String)> = commands.iter().map(|command| folder.run(command)).collect();
     let shown = blocks("text");
     assert_eq!((ran[0].0, &*ran[0].1), (1, shown[0]));
@@ -71,6 +72,7 @@ fn the_page_on_histories_shows_what_its_commands_print() {
     assert_eq!((ran[5].0, &*ran[5].1), (1, &*format!("{0}{0}", shown[0])));
     assert_eq!(ran[6].0, 1);
     assert_eq!((ran[7].0, &*ran[7].1), (1, shown[2]));
+    assert_eq!((ran[8].0, &*ran[8].1), (1, shown[3]));
     let svg = std::fs::read_to_string(folder.0.join("store.svg")).expect("it was drawn");
     assert!(svg.starts_with("<svg ") && svg.ends_with("</svg>\n"), "{svg}");
     let (code, said) = folder.run("schism history store.edn");

@@ -16,6 +16,7 @@ use schism_history::formats::{self, Source, parse_initial_value};
 use schism_history::invariants;
 use schism_history::isolation::Isolation;
 use schism_history::spec::workload::Workload;
+use schism_reference::Protocol;
 use schism_report::explain::format_number;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use write::WriteFormat;
 
 pub(crate) mod args;
 mod check_file;
+mod facts;
 mod messages;
 mod report;
 mod svg;
@@ -79,6 +81,9 @@ struct HistoryFile {
     svg: Option<PathBuf>,
     /// Whether the result is drawn on a page.
     has_page: bool,
+    /// Whether the user says that it has facts instead of operations.
+    has_facts: bool,
+    protocol: Option<Protocol>,
 }
 
 impl HistoryFile {
@@ -114,7 +119,10 @@ fn with_bar<'a>(source: Source<'a>, bar: Option<&'a ProgressBar>) -> Source<'a> 
 /// The files of the command line and of the table.
 fn files_to_check(args: &args::History) -> Result<Vec<HistoryFile>, CliError> {
     let mut reader = formats::Options::default();
-    reader.format = args.format.as_deref().map(str::parse).transpose().map_err(CliError::new)?;
+    let mut format = args.format.as_deref();
+    let has_facts = format.take_if(|name| name.eq_ignore_ascii_case(facts::FORMAT)).is_some();
+    let unknown = |why| CliError::new(format!("{why}, {}", facts::FORMAT));
+    reader.format = format.map(str::parse).transpose().map_err(unknown)?;
     reader.kind = args
         .spec
         .as_deref()
@@ -137,6 +145,8 @@ fn files_to_check(args: &args::History) -> Result<Vec<HistoryFile>, CliError> {
         witness: args.witness,
         consistency,
         has_page: args.html.file().is_some(),
+        has_facts,
+        protocol: args.protocol,
         path: path.clone(),
         ..common.clone()
     };

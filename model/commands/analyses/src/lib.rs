@@ -5,6 +5,7 @@
 
 #![allow(missing_docs, reason = "the public items are only for the commands of Schism")]
 
+pub mod facts;
 pub mod models;
 pub mod numbered;
 pub mod objects;

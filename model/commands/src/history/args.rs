@@ -5,18 +5,19 @@ use crate::args::values::{cases, number};
 use crate::args::{Html, Json};
 use schism_history::isolation::Isolation;
 use schism_history::spec::workload::Workload;
+use schism_reference::Protocol;
 use std::path::PathBuf;
 
 #[derive(clap::Args, Debug)]
 #[command(allow_negative_numbers = true)]
 pub(crate) struct History {
-    /// Files with recorded histories, gzipped or not; `-`
-    /// reads standard input
+    /// Files with recorded histories or facts, gzipped or
+    /// not; `-` reads standard input
     #[arg(required_unless_present = "expect", value_name = "FILE", verbatim_doc_comment)]
     pub files: Vec<PathBuf>,
     /// Format of the files: hist, edn, porcupine-kv,
-    /// json-lines, jepsen-log, csv, interval-rows, awdit or
-    /// plume [default: detected]
+    /// json-lines, jepsen-log, csv, interval-rows, awdit,
+    /// plume or facts [default: detected]
     #[arg(long, value_name = "F", verbatim_doc_comment)]
     pub format: Option<String>,
     /// Type of the object, if the file does not say:
@@ -48,8 +49,13 @@ pub(crate) struct History {
     pub workload: Option<Workload>,
     #[command(flatten)]
     pub invariants: InvariantOptions,
-    /// Trust the order of the lines, and ignore timestamps
-    #[arg(long)]
+    /// Protocol whose rules apply to a file of facts: raft,
+    /// paxos, viewstamped, zab, in-sync, chain or lease
+    #[arg(long, value_name = "NAME", verbatim_doc_comment)]
+    pub protocol: Option<Protocol>,
+    /// Trust the order of the lines, and ignore timestamps.
+    /// A file of facts must also be complete
+    #[arg(long, verbatim_doc_comment)]
     pub line_order: bool,
     /// In Jepsen's files, a read of nil found nothing;
     /// by default it is not checked, as in Knossos

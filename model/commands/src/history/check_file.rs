@@ -5,7 +5,7 @@ use super::messages::Messaging;
 use super::report::{self, HistoryResult, HistoryVerdict, VerdictReason};
 use super::svg::Picture;
 use super::write::write_history;
-use super::{HistoryFile, untimed, workload};
+use super::{HistoryFile, facts, untimed, workload};
 use crate::console::ProgressBar;
 use schism::error::Error;
 use schism::history::History;
@@ -48,7 +48,7 @@ pub(super) fn check_file(
         Err(error) => return HistoryResult::unread(&file.name(), error.to_string()),
     };
     // A table has the verdicts of other checkers, which ask for no evidence.
-    if file.expected.is_none() {
+    if file.expected.is_none() && result.contents.facts.is_none() {
         result.require_evidence(file.invariants.total.is_some());
     }
     HistoryResult { file: file.name(), seconds: clock.elapsed().as_secs_f64(), ..result }
@@ -60,6 +60,11 @@ fn check_source(
     source: Source<'_>,
     bar: Option<&ProgressBar>,
 ) -> Result<HistoryResult, Error> {
+    if facts::has_facts(file, &source) {
+        return facts::check(file, source);
+    } else if file.protocol.is_some() {
+        return Err(Error::new("--protocol needs a file of facts").with_context(file.name()));
+    }
     let outline = formats::outline(&source, &file.read.reader);
     if let Some(messaging) = Messaging::of(file, outline) {
         return messaging.check(file, source);

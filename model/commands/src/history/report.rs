@@ -89,6 +89,10 @@ impl Serialize for HistoryVerdict {
 #[derive(Serialize, Default)]
 pub(super) struct FileContents {
     pub operations: u64,
+    /// Number of facts, if the file has those instead of operations.
+    pub facts: Option<u64>,
+    /// The rules that the facts were enough to check.
+    pub rules: Vec<&'static str>,
     /// Number of reads that were answered with nil in a format where this says nothing.
     pub ignored_reads: u64,
     pub acknowledged_writes: u64,
@@ -102,6 +106,10 @@ pub(super) struct FileContents {
 }
 
 impl FileContents {
+    fn describe_size(&self) -> String {
+        self.facts.map_or(format_count(self.operations, "operation"), |it| format_count(it, "fact"))
+    }
+
     /// Says that few operations succeeded, if so. Reads of nil succeeded, but may say nothing.
     fn few_successes(&self) -> Option<String> {
         let mut evidence = self.evidence;
@@ -178,6 +186,7 @@ impl HistoryResult {
             evidence,
             coverage,
             notes,
+            ..FileContents::default()
         };
         HistoryResult { contents, ..self }
     }
@@ -232,7 +241,7 @@ impl HistoryResult {
     /// Sentences about what the verdict rests on.
     fn scope(&self) -> Vec<String> {
         let mut lines = Vec::new();
-        if self.holds() == Some(true) {
+        if self.holds() == Some(true) && self.contents.facts.is_none() {
             lines.push(if self.strongest_levels.is_some() {
                 let committed = format_count(
                     self.contents.acknowledged_writes + self.contents.answered_reads,
@@ -296,7 +305,7 @@ impl HistoryResult {
             None => "unknown",
         };
         let clause = self.reason.clause.as_deref().filter(|_| self.holds() == Some(false));
-        let operations = format_count(self.contents.operations, "operation");
+        let operations = self.contents.describe_size();
         let name = self.reason.headline.as_deref();
         let sentences = &self.reason.sentences[usize::from(name.is_some())..];
         let headline = match (name.or(clause), &self.consistency) {
@@ -326,7 +335,7 @@ impl HistoryResult {
             return format!("{unread}{error}");
         }
         let verdict = self.verdict_text();
-        let operations = format_count(self.contents.operations, "operation");
+        let operations = self.contents.describe_size();
         let mut text = format!("{}: {verdict}, {operations}", self.file);
         if let Some(expected) = expected {
             let words = if self.consistency.is_some() {

@@ -8,6 +8,7 @@ use schism_history::linearizability::{Finding, check};
 use std::path::Path;
 
 mod damage;
+mod facts;
 mod interval_rows;
 mod invalid_files;
 mod mutated_files;

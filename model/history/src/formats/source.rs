@@ -149,7 +149,9 @@ impl<'a> Source<'a> {
     }
 
     /// The text that is in memory, and whether all its bytes are valid.
-    pub(super) fn beginning(&self) -> (&str, bool) {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn beginning(&self) -> (&str, bool) {
         valid_text(&self.unparsed, self.has_ended)
     }
 

@@ -15,7 +15,7 @@ use schism_recording::observation::Observation;
 use schism_reference::fact::{Config, Entry, Fact, FactRecord, NodeSet, come_from_programs};
 use schism_reference::internal::{INDEX_MAX, has_room_for};
 use schism_reference::{Clause, Contradiction, Protocol, Refusal, SkippedClauses};
-pub use warnings::{add_protocol_warnings, describe_departure};
+pub use warnings::{add_protocol_warnings, describe_departure, warning_kind};
 
 mod logs;
 mod slots;
@@ -106,14 +106,23 @@ pub fn ask_for_protocol<N: Node>(
     evidence: &str,
     allows: impl Fn(Protocol) -> bool,
 ) -> String {
+    let has_target_file = observation.remarks.is_some_and(|remarks| remarks.programs.is_some());
+    ask_to_declare(evidence, allows, |example| match has_target_file {
+        true => format!("`protocol = \"{example}\"` to the target file"),
+        false => format!("`.protocol(Protocol::{example:?})` to the check"),
+    })
+}
+
+/// Like [`ask_for_protocol`]. `declaration` says what to add where, to declare a protocol.
+pub fn ask_to_declare(
+    evidence: &str,
+    allows: impl Fn(Protocol) -> bool,
+    declaration: impl Fn(Protocol) -> String,
+) -> String {
     let (allowing, others): (Vec<Protocol>, Vec<Protocol>) =
         Protocol::ALL.iter().partition(|it| allows(**it));
     let names = |all: &[Protocol]| Vec::from_iter(all.iter().map(|it| it.name())).join(", ");
-    let example = others.first().copied().unwrap_or(Protocol::Raft);
-    let line = match observation.remarks.is_some_and(|remarks| remarks.programs.is_some()) {
-        true => format!("`protocol = \"{example}\"` to the target file"),
-        false => format!("`.protocol(Protocol::{example:?})` to the check"),
-    };
+    let line = declaration(others.first().copied().unwrap_or(Protocol::Raft));
     format!(
         "{evidence} That is a bug in {}, but not in {}. Declare yours: add, for example, {line}",
         names(&others),
@@ -289,9 +298,9 @@ fn nodes(refusal: &Refusal) -> Vec<NodeId> {
 
 /// The data of a run from which the explanations are made.
 pub struct RefusalExplainer<'a, S: Spec> {
-    pub(crate) history: &'a History<S>,
-    pub(crate) facts: &'a [FactRecord],
-    pub(crate) nodes: u32,
+    pub history: &'a History<S>,
+    pub facts: &'a [FactRecord],
+    pub nodes: u32,
 }
 
 impl<S: Spec> RefusalExplainer<'_, S> {

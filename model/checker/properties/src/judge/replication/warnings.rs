@@ -38,7 +38,8 @@ pub fn add_protocol_warnings<N: Node>(trace: &mut Trace<N>, nodes: u32, now: Tim
     trace.remarks.symptoms.checked_warnings.extend(checked);
 }
 
-fn warning_kind(kind: DepartureKind) -> WarningKind {
+#[must_use]
+pub fn warning_kind(kind: DepartureKind) -> WarningKind {
     match kind {
         DepartureKind::StaleVote => WarningKind::StaleVote,
         DepartureKind::OldTermCommit => WarningKind::OldTermCommit,
