@@ -66,7 +66,7 @@ pub struct Judgement {
     pub shortfall: Option<String>,
     /// The names of the rules that the facts of any log were enough to check.
     pub checked: Vec<&'static str>,
-    /// Sentences about what was not checked.
+    /// Sentences about what was not checked, and about the nodes.
     pub notes: Vec<String>,
 }
 
@@ -133,18 +133,21 @@ pub fn judge(input: &File, options: Options) -> Result<Judgement, (u64, String)>
         result.shortfall.get_or_insert("the facts are not enough to check any rule".to_owned());
     }
     unchecked.retain(|rule| !result.checked.contains(rule));
-    result.notes = describe_unchecked(&file, &unchecked);
+    result.notes = describe_scope(&file, &unchecked);
     Ok(result)
 }
 
-fn describe_unchecked(file: &FactFile, rules: &[&str]) -> Vec<String> {
+fn describe_scope(file: &FactFile, rules: &[&str]) -> Vec<String> {
     let mut parts = Vec::from_iter((!rules.is_empty()).then(|| rules.join("; ")));
     if !file.ignored.is_empty() {
         let names = Vec::from_iter(file.ignored.iter().map(String::as_str)).join("`, `");
         parts.push(format!("the facts `{names}`, whose names or fields fit no rule"));
     }
     parts.extend(file.remarks.account.entries().filter_map(|(.., entry)| entry.note.clone()));
-    parts.into_iter().map(|part| format!("Not checked: {part}.")).collect()
+    // A node whose name has two spellings counts twice.
+    let nodes =
+        format!("Nodes: {}.", Vec::from_iter(file.names.iter().map(|it| shorten(it))).join(", "));
+    parts.into_iter().map(|part| format!("Not checked: {part}.")).chain([nodes]).collect()
 }
 
 /// A conflict without its quotes, and the lines to quote.
@@ -247,8 +250,7 @@ impl RecordedLog<'_> {
             match record.fact {
                 Fact::Term { term, .. }
                 | Fact::Elected { term }
-                | Fact::Promised { epoch: term }
-                | Fact::Owns { token: Some(term), .. } => *epoch = term.max(*epoch),
+                | Fact::Promised { epoch: term } => *epoch = term.max(*epoch),
                 Fact::Appended { index, .. }
                 | Fact::Applied { index, .. }
                 | Fact::Snapshot { index, .. }
@@ -440,7 +442,7 @@ impl RecordedLog<'_> {
         };
         let has = |fits: fn(Fact) -> bool| self.facts.iter().any(|it| fits(it.fact));
         let add = |list: &mut Vec<&'static str>, rule| {
-            list.extend((!list.contains(&rule)).then_some(rule))
+            list.extend((!list.contains(&rule)).then_some(rule));
         };
         let has_leases = has(|it| matches!(it, Fact::Owns { until: Some(_), .. }));
         for clause in needs.clauses() {

@@ -63,7 +63,9 @@ fn check_source(
     if facts::has_facts(file, &source) {
         return facts::check(file, source);
     } else if file.protocol.is_some() {
-        return Err(Error::new("--protocol needs a file of facts").with_context(file.name()));
+        let why =
+            "--protocol needs a file of facts: one JSON object a line, with `node` and `fact`";
+        return Err(Error::new(why).with_context(file.name()));
     }
     let outline = formats::outline(&source, &file.read.reader);
     if let Some(messaging) = Messaging::of(file, outline) {

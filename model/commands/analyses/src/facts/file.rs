@@ -83,7 +83,8 @@ impl Line {
                 Field::Null | Field::List(_) => None,
             }
         };
-        let node = take("node").ok_or("`node` must be the name or the number of a node")?;
+        let node = take("node").filter(|name| !name.is_empty() && name.trim() == name);
+        let node = node.ok_or("`node` must be a number, or a name without spaces around it")?;
         // A request names an operation of a client, and the file has none of those.
         take("request");
         let [life, seq, time_us] = ["life", "seq", "time_us"].map(|key| {

@@ -106,6 +106,9 @@ fn a_file_without_a_verdict_says_why() {
 
         a elected term=1 seq=0 | | 2 | `seq` must count from 1
 
+        s accepted slot=1 epoch=34 value=1; s accepted slot=2 epoch=33 value=1; a owns token=34
+        | --line-order | 3 | Declare yours: add, for example, `--protocol lease`.
+
         a elected term=1 | --witness | 2 | do not apply to a file of facts
 
         a applied index=1 term=1 digest=5; b applied index=1 term=2 digest=5

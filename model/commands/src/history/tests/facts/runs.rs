@@ -143,9 +143,9 @@ fn raft(seed: Seed, steps: u64, bug: Bug) -> Vec<Event> {
             if one.term > other.term {
                 other.set_term(b, one.term, None, &mut out);
             }
-            for at in other.commit..one.log.len() {
-                if other.log.get(at) != Some(&one.log[at]) {
-                    other.log.splice(at.., [one.log[at]]);
+            for (at, term) in one.log.iter().enumerate().skip(other.commit) {
+                if other.log.get(at) != Some(term) {
+                    other.log.splice(at.., [*term]);
                     other.report_entry(b, "appended", at, &mut out);
                 }
             }
