@@ -5,6 +5,7 @@ use schism_live::processes::System;
 
 const NODES: &str =
     "nodes = 2\nstart = '{here}/node {id}'\nsurvives = 'crashes'\ntests = 'tests'\nsettle = '5s'\n";
+const RAFT: &str = "protocol = 'raft'";
 const IDLE: &str = "nodes 2 quiet survives crashes\n@1s run parallel_driver_idle";
 const RESTART: &str =
     "nodes 2 quiet survives crashes\n@1s crash n1\n@2s restart n1\n@3s run parallel_driver_idle";
@@ -61,7 +62,7 @@ fn a_log_with_exact_facts_skips_no_index() {
             r#"boot() {{ fact booted '"applied":0,"last":0'; fact appended '"index":1,"term":1'; }}
                {start}; [ $1 = 2 ] || fact appended '"index":{index},"term":1'"#
         );
-        replay(&target("", &script), IDLE, code, expected);
+        replay(&target(RAFT, &script), IDLE, code, expected);
     }
 }
 
@@ -83,7 +84,13 @@ fn a_restarted_follower_must_apply_its_entries_again_without_a_write() {
 fn a_failure_of_the_trial_that_real_time_cannot_see_stays_a_failure() {
     let script = r#"fact exact; fact booted '"applied":0,"last":0'
                     fact appended '"index":1,"term":2'; fact appended '"index":2,"term":1'"#;
-    let report = replay(&target("", script), IDLE, 1, "terms in a log never fall");
+    replay(
+        &target("", script),
+        IDLE,
+        3,
+        "add, for example, `protocol = \"raft\"` to the target file",
+    );
+    let report = replay(&target(RAFT, script), IDLE, 1, "terms in a log never fall");
     assert!(!report.contains("runs in real time"), "{report}");
 }
 
