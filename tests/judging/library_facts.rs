@@ -5,7 +5,7 @@ use crate::nodes::{Store, no_quirk, store};
 use schism::check::{CheckVerdict, RunVerdict};
 use schism::fact::{Config, Entry, FactRecord, NodeSet};
 use schism::trace::Recording;
-use schism::{Check, ClientId, Fact, Io, NodeId, RequestId, Time, Trace};
+use schism::{Check, ClientId, Fact, Io, NodeId, Protocol, RequestId, Time, Trace};
 
 const UP: Fact = Fact::Booted { applied: 0, log_last: 0 };
 const NO_OP: Entry = Entry { term: 1, digest: 0, request: None };
@@ -43,7 +43,10 @@ fn headline(of_n2: &[Fact], of_n1: &[Fact]) -> String {
             });
         }
     }
-    match isolated_check(store(no_quirk), "facts", 1).judge(&trace, 2, false) {
+    match isolated_check(store(no_quirk), "facts", 1)
+        .protocol(Protocol::Raft)
+        .judge(&trace, 2, false)
+    {
         RunVerdict::Held => String::new(),
         RunVerdict::Broken(violation) => violation.headline,
         RunVerdict::Unknown(reason) => panic!("{reason}"),

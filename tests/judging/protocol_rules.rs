@@ -148,12 +148,11 @@ fn a_leader_counts_only_what_a_follower_has_stored() {
 }
 
 #[test]
-fn a_vote_for_an_older_log_is_a_warning() {
+fn a_vote_for_an_older_log_fails_since_a_durable_log_declares_raft() {
     let votes = |candidate, voter| [(candidate, Vote(2, candidate)), (voter, Vote(2, candidate))];
     assert_eq!(result(&[ELECTED, STORED, &votes(2, 3)], Some(WarningKind::StaleVote)), "");
-    assert_eq!(result(&[ELECTED, STORED, &votes(3, 2)], None), "");
     assert_eq!(
-        result(&[ELECTED, STORED, &votes(3, 2)], Some(WarningKind::StaleVote)),
+        result(&[ELECTED, STORED, &votes(3, 2)], None),
         "no stale-vote: n2 voted for n3 in term 2, although the candidate's log is empty and its own ends at index 1 \
          of term 1."
     );

@@ -28,8 +28,8 @@
 //! | a replicated log, single slots or a lease; see [`Protocol`] | [`FastLogChecker`] | [`Clause`] | [`Refusal`] |
 //! | a group that detects failures by gossip, as in SWIM | [`membership::Group`] | [`membership::Clause`] | [`membership::Refusal`] |
 //!
-//! Every kind of fact is optional. A missing kind never causes a refusal, but leaves the clauses
-//! that need it unchecked. [`fact`] says in which order to report facts.
+//! A missing kind of fact leaves the clauses that need it unchecked. Only a change of the voters and
+//! the early end of a lease must be reported. [`fact`] says in which order to report facts.
 
 mod advice;
 mod clause;
