@@ -205,6 +205,7 @@ fn a_commit_needs_a_majority_of_its_own_group() {
             let (id, mut group) = (io.id().0, io.group("b"));
             group.set_members([3, 4, 5].map(NodeId));
             if id >= 3 {
+                group.record_fact(Fact::Protocol(schism::Protocol::Raft));
                 group.record_fact(Fact::Booted { applied: 0, log_last: 0 });
             }
             if holders.contains(&id) {

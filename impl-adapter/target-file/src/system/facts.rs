@@ -66,7 +66,7 @@ pub(super) fn read_entry(
     let usual = written.trim().to_lowercase().replace('_', "-");
     let first = value.as_array().map_or(Some(&value), |patterns| patterns.first());
     let known = match first.and_then(toml::Value::as_str).and_then(|text| compile(text).ok()) {
-        Some(pattern) => ReportedFact::define(&usual, group_names(&pattern).into_iter(), true),
+        Some(pattern) => ReportedFact::define(&usual, group_names(&pattern), true),
         None => ReportedFact::known().find(|(name, ..)| *name == usual),
     };
     let name = known.map_or(written, |(name, ..)| name);
@@ -121,7 +121,7 @@ impl FactPatterns {
     pub fn are_judged(&self) -> bool {
         self.texts.iter().any(|(name, text)| {
             let pattern = compile(text).expect("`read_entry` has compiled it");
-            ReportedFact::define(name, group_names(&pattern).into_iter(), true)
+            ReportedFact::define(name, group_names(&pattern), true)
                 .is_some_and(ReportedFact::is_judged)
         })
     }

@@ -153,9 +153,10 @@ impl ReportedFact {
     /// The fact of a line with this name and these keys; `None` if it is one of the user's own.
     pub fn define<'a>(
         name: &str,
-        keys: impl Iterator<Item = &'a str> + Clone,
+        keys: impl IntoIterator<Item = &'a str, IntoIter: Clone>,
         is_logged: bool,
     ) -> Option<Definition> {
+        let keys = keys.into_iter();
         let definition @ (_, required, optional) = ReportedFact::known().find(|it| it.0 == name)?;
         let has = |field: &&str| keys.clone().any(|key| is_key(key, field));
         let fits = || match required {

@@ -66,7 +66,7 @@ impl<K: ListKind> LogChecker<K> {
             self.skipped.refuse(Clause::OneOwner, record, contradiction)
         };
         // A paused node can report a lease that has ended long ago. A late fact can hide a release.
-        let lease = Some(new).filter(|_| until > Some(record.time) && self.is_exact(node));
+        let lease = (until > Some(record.time) && self.is_exact(node)).then_some(new);
         let overlaps = |it: &&Ownership| it.node != record.node && it.until > Some(record.time);
         if let Some(other) = lease.and(self.owners.leases.iter().flatten().find(overlaps)) {
             refuse(*other)?;
