@@ -274,7 +274,7 @@ impl Clause {
             ),
             Clause::OneOwner => (
                 "one owner at a time",
-                "No two nodes rely on a lease at the same time, or get the same fencing token.",
+                "No two nodes rely on a lease at the same time, and each later owner has a higher token.",
                 "Gray and Cheriton, Leases, 1989; Burrows, Chubby, 2006, section 2.4",
             ),
             _ => (

@@ -221,7 +221,7 @@ pub enum Fact {
     Quorums(Quorums),
     /// The node has acquired or renewed a lease or a lock. Report each resource in a group of its own.
     Owns {
-        /// The fencing token, if there is one. No two owners get the same.
+        /// The fencing token, if there is one. Each later owner gets a higher one.
         token: Option<u64>,
         /// The time on the node's own clock until which it relies on the lease; `None` if it cannot know that.
         until: Option<Time>,

@@ -18,6 +18,13 @@ struct Ownership {
     time: Time,
 }
 
+impl Ownership {
+    /// Whether the lease still lasted when the node reported it.
+    fn was_in_time(&self) -> bool {
+        self.until > Some(self.time)
+    }
+}
+
 /// The owners of the resource of one checker.
 #[derive(Clone, Debug)]
 pub(super) struct Owners<K: ListKind> {
@@ -47,7 +54,7 @@ impl<K: ListKind> Owners<K> {
 
     /// Hashes everything that can influence how later facts are judged.
     pub(super) fn hash_into(&self, hasher: &mut StableHasher) {
-        self.tokens.iter().for_each(|it| (it.token, it.node).hash(hasher));
+        self.tokens.iter().for_each(|it| (it.token, it.node, it.was_in_time()).hash(hasher));
         self.leases.iter().flatten().for_each(|it| (it.node, it.until).hash(hasher));
     }
 }
@@ -66,13 +73,18 @@ impl<K: ListKind> LogChecker<K> {
             self.skipped.refuse(Clause::OneOwner, record, contradiction)
         };
         // A paused node can report a lease that has ended long ago. A late fact can hide a release.
-        let lease = (until > Some(record.time) && self.is_exact(node)).then_some(new);
+        let lease = (new.was_in_time() && self.is_exact(node)).then_some(new);
         let overlaps = |it: &&Ownership| it.node != record.node && it.until > Some(record.time);
         if let Some(other) = lease.and(self.owners.leases.iter().flatten().find(overlaps)) {
             refuse(*other)?;
         }
         if token.is_some() {
             let position = self.owners.tokens.position_from_end(|it| it.token >= token);
+            let mut later = (position..self.owners.tokens.len()).map(|it| &self.owners.tokens[it]);
+            let replaces_it = |it: &&Ownership| it.node != record.node && it.was_in_time();
+            if let Some(other) = lease.and_then(|_| later.find(replaces_it)) {
+                refuse(*other)?;
+            }
             match self.owners.tokens.get(position).filter(|it| it.token == token) {
                 Some(first) if first.node != record.node => refuse(*first)?,
                 Some(_) => {}

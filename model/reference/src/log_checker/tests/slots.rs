@@ -234,7 +234,9 @@ fn a_lease_has_one_owner_at_a_time() {
     assert_eq!(lease(&[(N1, owns(1, 0)), (N2, owns(1, 90))]), Some(Clause::OneOwner));
     assert_eq!(lease(&[(N1, owns(1, 2)), second]), None);
     assert_eq!(lease(&[first, (N1, Released), second]), None);
-    // A paused node reports a lease that has ended.
+    assert_eq!(lease(&[(N2, owns(2, 2)), first]), Some(Clause::OneOwner));
+    // A paused node reports a lease that has ended, perhaps with a token that it has drawn since.
+    assert_eq!(lease(&[first, (N2, owns(2, 1)), (N1, owns(1, 90))]), None);
     assert_eq!(lease(&[second, (N1, owns(1, 1))]), None);
 }
 

@@ -89,7 +89,8 @@ impl<S: Spec> RefusalExplainer<'_, S> {
             ) => (
                 match token.filter(|_| token == own) {
                     Some(token) => format!("two owners of token {token}"),
-                    None => "two owners at one time".to_owned(),
+                    None if until > Some(now) => "two owners at one time".to_owned(),
+                    None => format!("{reporter} relies on a lease that a later one has replaced"),
                 },
                 format!(
                     "{reporter} became the owner{} at {now}, but {node} had become the owner{} at {time}.",

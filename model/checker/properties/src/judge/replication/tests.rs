@@ -386,7 +386,6 @@ fn section(clause: Clause) -> String {
 }
 
 /// Facts that break a clause. `explanations.txt` has the resulting failure.
-#[deny(clippy::wildcard_enum_match_arm)]
 fn story(clause: Clause) -> Vec<(u32, Fact)> {
     match clause {
         Clause::OneLeader => vec![(1, Elected { term: 2 }), (3, Elected { term: 2 })],
@@ -451,13 +450,7 @@ fn story(clause: Clause) -> Vec<(u32, Fact)> {
         Clause::MatchedIsStored => {
             then(&COMMITTED, &[(1, Fact::Matched { follower: NodeId(3), index: 1 })])
         }
-        Clause::PromiseIsKept
-        | Clause::OneValueInAnEpoch
-        | Clause::ChosenValueStays
-        | Clause::InSyncIsComplete
-        | Clause::OneOwner
-        | Clause::NoOldToken => story_without_raft(clause),
-        _ => unreachable!(),
+        _ => story_without_raft(clause),
     }
 }
 
