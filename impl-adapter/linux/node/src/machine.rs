@@ -284,8 +284,7 @@ impl NodeMachine {
         io.host.is_simulated = true;
         io.host.facts.address = Some(address_of(id.0 as u8));
         boot.environment.insert(0, (FACTS_VARIABLE.to_owned(), FACT_FILE.to_owned()));
-        let nodes = 1..=io.peers().len() as u8 + 1;
-        let mut usual: Vec<(String, u8)> = nodes.map(|node| (format!("n{node}"), node)).collect();
+        let mut usual = Vec::from_iter((1..=count as u8).map(|node| (format!("n{node}"), node)));
         if boot.container.is_some() {
             // Its networks decide which names it knows.
             usual.clear();

@@ -58,6 +58,8 @@ pub enum PointEffect {
     Connection { to: NodeId },
     /// A timer of a program expires after a quiet time, or closes a connection with a node.
     Timer { closes: Option<NodeId> },
+    /// The node reports that it owns a lease or a lock.
+    Ownership,
 }
 
 impl PointEffect {
@@ -66,7 +68,10 @@ impl PointEffect {
         match *self {
             PointEffect::Message { to, .. } | PointEffect::Connection { to } => Some(to),
             PointEffect::Reply { caller: peer, .. } | PointEffect::Timer { closes: peer } => peer,
-            PointEffect::Answer | PointEffect::Disk { .. } | PointEffect::UnsyncedCut => None,
+            PointEffect::Answer
+            | PointEffect::Disk { .. }
+            | PointEffect::UnsyncedCut
+            | PointEffect::Ownership => None,
         }
     }
 }

@@ -611,7 +611,9 @@ fn list_singles<Op>(cluster: &Cluster<Op>, runs: &BaseRuns<Op>) -> (Vec<Injectio
         if cluster.may_add_requests && cluster.has_kernel {
             table.extend(leave_unanswered(cluster, runs, point, &mut callers));
         }
-        tables.push(table);
+        // A node that reports a lease has named its most delicate moment.
+        let is_first = point.seen.effect == PointEffect::Ownership;
+        tables.insert(if is_first { 0 } else { tables.len() }, table);
     }
     // Effects of one instant share the faults that come before that instant.
     let mut known = BTreeSet::new();

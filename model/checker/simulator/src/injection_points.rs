@@ -4,11 +4,13 @@
 use super::Simulator;
 use super::programs::may_be_torn;
 use schism_core::fault::{CrashPoint, FileCall, Segment, without_numbers};
+use schism_core::group::GroupReport;
 use schism_core::node::{Effect, Node};
 use schism_history::id::NodeId;
 use schism_history::seed::Seed;
 use schism_history::time::Time;
 use schism_recording::injection_point::{InjectionPoint, PointEffect};
+use schism_reference::Fact;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 use std::net::SocketAddr;
@@ -20,6 +22,8 @@ const POINTS_MAX: usize = 50_000;
 const DISTINCT_OPERATIONS: u32 = 4;
 /// Timers that expire sooner after an event mostly belong to the work on that event.
 const QUIET_TIME_MIN: Duration = Duration::from_millis(250);
+/// The kind of each [`PointEffect::Ownership`].
+const OWNERSHIP_KIND: u64 = 6;
 
 /// The state that a run needs to list its points.
 #[derive(Default)]
@@ -59,6 +63,17 @@ impl PointRecorder {
     }
 }
 
+fn reports_ownership<N: Node>(effect: &Effect<N>) -> bool {
+    match effect {
+        Effect::RecordFact(fact) => matches!(fact, Fact::Owns { .. }),
+        Effect::ReportInGroup(report) => matches!(report.1, GroupReport::Fact(Fact::Owns { .. })),
+        Effect::ReportFact(line) => {
+            (**line).as_ref().is_ok_and(|line| line.name == "owns" && line.definition().is_some())
+        }
+        _ => false,
+    }
+}
+
 impl<N: Node> Simulator<'_, N> {
     /// Lists the effects of a node's event, before any of them is carried out.
     #[cold]
@@ -73,6 +88,13 @@ impl<N: Node> Simulator<'_, N> {
         let effects = std::mem::take(&mut self.process(node).io.effects);
         if self.process(node).io.host.is_simulated {
             self.list_timer(&mut recorder, node, &effects);
+        }
+        if effects.iter().any(reports_ownership) {
+            let (role, at, effect) =
+                (self.process(node).reported.role.name, self.now, PointEffect::Ownership);
+            let point =
+                InjectionPoint { node, role, at, effect, kind: OWNERSHIP_KIND, crash_point: None };
+            self.trace.remarks.feedback.injection_points.push(point);
         }
         let mut is_first_event = false;
         for (done, effect) in (0..).zip(effects.iter().filter(|it| !it.is_detail())) {

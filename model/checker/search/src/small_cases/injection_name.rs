@@ -69,6 +69,7 @@ pub(super) enum Name {
     ResetAtMessage,
     CrashOfReceiver,
     PauseOfReceiver,
+    PauseOfOwner,
     StopOfReceiver,
     CrashOfServer,
     LongCrashOfServer,

@@ -288,6 +288,13 @@ impl<'a, Op> Table<'a, Op> {
                 let fault = Fault::PowerLossKeepingPages { node, point: None, pages };
                 table.add(Name::TornTruncation, 1, Brief, fault);
             }
+            PointEffect::Ownership => {
+                // The grant waits for the node, and meanwhile others can take over.
+                table.add_outage(Name::PauseOfOwner, 0, Long, Pauses);
+                if cluster.lengths.of(Longest) > cluster.lengths.of(Long) {
+                    table.add_outage(Name::PauseOfOwner, 0, Longest, Pauses);
+                }
+            }
             PointEffect::Connection { to } => table.add_connection_faults(seen.node, *to),
             PointEffect::Timer { closes } => table.add_timer_faults(point, *closes),
         }
