@@ -13,13 +13,19 @@ use schism::{Event, Io, Node, NodeId, RequestId, Time};
 use schism_core::expectation::ClusterView;
 use schism_core::node::Wire;
 use schism_reference::fact;
-use schism_reference::fact::Fact;
+use schism_reference::fact::{Fact, NodeSet};
 use std::fmt;
 use std::num::{NonZeroU8, NonZeroU32, NonZeroUsize};
 use std::rc::Rc;
 use std::time::Duration;
 
 type Library = Foca<MemberId, Codec, EventRng, BroadcastReceiver>;
+
+/// The gauges that count how often the library breaks its own promises:
+///
+/// - members about which its list, its count and its notifications disagree
+/// - periodic tasks that have run before their configured time
+pub(crate) const FAULT_GAUGES: [&str; 2] = ["misreported-members", "early-tasks"];
 
 /// A node that is a member of the group or can become one.
 pub struct Member {
@@ -83,6 +89,7 @@ impl Member {
             nodes,
             hooks,
         };
+        FAULT_GAUGES.into_iter().for_each(|name| io.gauge(name, 0));
         // Join now, or wait for a client's request.
         if config.joins_at_start {
             member.join(io);
@@ -103,6 +110,7 @@ impl Member {
         self.library_generation = self.id.generation();
         self.library = Some(Foca::with_custom_broadcast(self.id, config, rng, codec, broadcasts));
         self.contact.connected = false;
+        (self.contact.notified, self.contact.due) = Default::default();
         self.shared.record_join(self.id);
         self.announce(io);
     }
@@ -198,6 +206,21 @@ impl Member {
         }
     }
 
+    /// Reports the beliefs that the library has not put into a message, and the first of [`FAULT_GAUGES`].
+    fn report_library_faults(&mut self, io: &mut Io<Self>) {
+        let Some(library) = &self.library else { return };
+        library.iter_membership_state().for_each(|member| self.shared.record_member(member));
+        self.shared.drain_facts(|fact| io.record_fact(Fact::Member(fact)));
+        let listed: NodeSet = library.iter_members().map(|member| member.id().node()).collect();
+        let count = library.iter_members().count();
+        let wrong = NodeSet(listed.0 ^ self.contact.notified.0).len() as usize
+            + count.abs_diff(library.num_members())
+            + usize::from(self.contact.connected && count == 0);
+        if wrong > 0 {
+            io.gauge(FAULT_GAUGES[0], wrong as u64);
+        }
+    }
+
     /// Drops the library. If it were kept, it would rejoin as soon as others told it that it is
     /// down.
     fn leave(&mut self, io: &mut Io<Self>) {
@@ -238,9 +261,15 @@ impl Node for Member {
                 if generation == self.library_generation =>
             {
                 self.shared.reseed(io.draw((1_u8, timer_key(&timer), io.now())));
+                let is_probe = matches!(timer, foca::Timer::ProbeRandomMember(_));
+                self.contact.is_in_timer = true;
                 self.with_library(io, |library, runtime| {
                     let _ = library.handle_timer(timer, runtime);
                 });
+                self.contact.is_in_timer = false;
+                if is_probe {
+                    self.report_library_faults(io);
+                }
             }
             Event::Timer(Timer::Announce) => {
                 self.shared.reseed(io.draw((2_u8, io.now())));
@@ -333,6 +362,12 @@ pub struct ContactState {
     /// Whether a timer for the next announcement is running.
     pub announce_scheduled: bool,
     load: SendCounter,
+    /// The members that are up, according to the library's notifications.
+    notified: NodeSet,
+    /// When each kind of periodic task is due, by its [`timer_key`].
+    due: [Time; 6],
+    /// Whether the library is handling a timer.
+    is_in_timer: bool,
 }
 
 /// Number of messages sent since the start of the current period.
@@ -350,6 +385,9 @@ impl ContactState {
             connected: false,
             announce_scheduled: false,
             load: SendCounter { since: Time::ZERO, sent: 0 },
+            notified: NodeSet(0),
+            due: [Time::ZERO; 6],
+            is_in_timer: false,
         }
     }
 }
@@ -417,6 +455,9 @@ impl Runtime<MemberId> for EventRuntime<'_> {
                 self.announce_later();
             }
             Notification::Defunct => self.contact.connected = false,
+            Notification::MemberUp(id) | Notification::MemberDown(id) => {
+                self.contact.notified.0 ^= NodeSet::from_iter([id.node()]).0;
+            }
             _ => {}
         }
     }
@@ -432,6 +473,14 @@ impl Runtime<MemberId> for EventRuntime<'_> {
     }
 
     fn submit_after(&mut self, event: foca::Timer<MemberId>, after: Duration) {
+        // A periodic task sets its next timer when it runs.
+        if let (kind @ (0 | 3..=5), _) = timer_key(&event) {
+            let now = self.io.now();
+            let due = std::mem::replace(&mut self.contact.due[usize::from(kind)], now + after);
+            if self.contact.is_in_timer && now < due {
+                self.io.gauge(FAULT_GAUGES[1], 1);
+            }
+        }
         self.io.after(after, Timer::Library(event, self.generation));
     }
 }

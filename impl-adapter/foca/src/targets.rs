@@ -4,7 +4,8 @@
 use crate::member::{self, Member, boot};
 use crate::{Config, mutants};
 use schism::check::Check;
-use schism::{Io, Nemesis, check};
+use schism::metric::Bound;
+use schism::{Io, Metric, Nemesis, check};
 use schism_core::built_in::{MutantInfo, Scenario};
 use schism_core::fault::FaultKind;
 use schism_core::scenarios;
@@ -38,11 +39,12 @@ pub fn targets() -> [(&'static str, &'static str, Check<AnyNode>); 3] {
     let config = Config::default();
     // No node is a member at first, so any of them may be the first one that others have to find.
     let grows = Config { joins_at_start: false, contacts: u32::MAX, ..config };
-    let check = |config| group_check(config, boot(config)).erase();
+    let check = |config| group_check(config, boot(config));
+    let five = |config| with_library_limits(check(config)).erase().nodes(5);
     [
-        ("foca", "foca 2.0.0, a SWIM library: a group of 3 members", check(config)),
-        ("foca-five", "foca with 5 members", check(config).nodes(5)),
-        ("foca-grows", "foca with 5 nodes that join one after the other", check(grows).nodes(5)),
+        ("foca", "foca 2.0.0, a SWIM library: a group of 3 members", check(config).erase()),
+        ("foca-five", "foca with 5 members", five(config)),
+        ("foca-grows", "foca with 5 nodes that join one after the other", five(grows)),
     ]
 }
 
@@ -67,7 +69,21 @@ type Boot = Box<dyn Fn(&mut Io<Member>) -> Member + Send + Sync>;
 fn boxed_group_check(config: Config, boot: Boot) -> Check<Member> {
     let timing = Timing { linger: NOTICED, ..Timing::DEFAULT };
     let check = check(boot).survives(group_claim()).timing(timing);
-    check.property(Membership::scaled(move |nodes| bounds(config, nodes)))
+    check.property(membership(config))
+}
+
+/// The property with the limits and the number of indirect probes of this configuration.
+pub(crate) fn membership(config: Config) -> Membership {
+    let helpers = member::library_config(config, 1).num_indirect_probes.get();
+    Membership::scaled(move |nodes| bounds(config, nodes)).with_indirect_probes(helpers as u32)
+}
+
+/// Claims that the library keeps its own promises, which no belief shows. That makes each case slower, so only the
+/// groups of five claim it.
+fn with_library_limits(check: Check<Member>) -> Check<Member> {
+    member::FAULT_GAUGES
+        .into_iter()
+        .fold(check, |check, it| check.within(Metric::Gauge(it), Bound::Count(0)))
 }
 
 /// The check of the target or mutant with this name for runs in real time, at this speed. Also returns the

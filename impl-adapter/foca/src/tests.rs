@@ -2,11 +2,11 @@
 
 use crate::Config;
 use crate::member::{Member, boot};
-use crate::targets::{bounds, load};
+use crate::targets::{bounds, load, membership};
 use schism::spec::group::Op;
 use schism::verdict::{Failure, Verdict};
 use schism::{NodeId, Schedule, Trace};
-use schism_properties::judge::{Converges, Membership, Property};
+use schism_properties::judge::{Converges, Property};
 use schism_recording::observation::observe;
 use schism_reference::fact::{Fact, MemberFact as Says, MemberStatus};
 use schism_simulator::{Boot, Recording, execute};
@@ -29,7 +29,7 @@ fn run(text: &str, config: Config) -> Trace<Member> {
 pub(crate) fn failure(schedule: &Schedule<Op>, boot: Boot<'_, Member>) -> Option<Failure> {
     let trace = execute(schedule, boot, RECORDING);
     let seen = observe(&trace, schedule.nodes);
-    let membership = Membership::within(bounds(Config::default(), schedule.nodes));
+    let membership = membership(Config::default());
     match (membership.judge(&seen), Converges.judge(&seen)) {
         (Verdict::Fail(violation), _) | (_, Verdict::Fail(violation)) => Some(violation.failure),
         _ => None,

@@ -276,11 +276,15 @@ pub enum Clause {
     LoadIsBounded,
     /// After all faults have ended, all members agree on who is a member.
     AllAgree,
+    /// A member that answers through another one is not suspected.
+    ReachableIsNotSuspected,
+    /// A member learns that it is suspected, and refutes that.
+    SuspicionIsRefuted,
 }
 
 impl Clause {
     /// All clauses.
-    pub const ALL: [Clause; 12] = [
+    pub const ALL: [Clause; 14] = [
         Clause::GenerationIsNew,
         Clause::BeliefsMoveForward,
         Clause::OwnIncarnation,
@@ -293,7 +297,15 @@ impl Clause {
         Clause::BroadcastsReachAll,
         Clause::LoadIsBounded,
         Clause::AllAgree,
+        Clause::ReachableIsNotSuspected,
+        Clause::SuspicionIsRefuted,
     ];
+
+    /// Whether it holds only for a group that claims indirect probes.
+    #[must_use]
+    pub const fn needs_indirect_probes(self) -> bool {
+        matches!(self, Clause::ReachableIsNotSuspected | Clause::SuspicionIsRefuted)
+    }
 
     /// The short name that reports print: `a member that is down stays down`. The properties of the SWIM
     /// model use the same names.
@@ -312,6 +324,8 @@ impl Clause {
             Clause::BroadcastsReachAll => "broadcasts reach all connected members",
             Clause::LoadIsBounded => "no member floods the network",
             Clause::AllAgree => "all members agree in the end",
+            Clause::ReachableIsNotSuspected => "a reachable member is not suspected",
+            Clause::SuspicionIsRefuted => "a wrong suspicion is refuted",
         }
     }
 
@@ -351,6 +365,10 @@ impl Clause {
             Clause::AllAgree => {
                 "After all faults have ended, every member has correct beliefs about all others"
             }
+            Clause::ReachableIsNotSuspected => {
+                "A member is suspected only if it answers neither directly nor through others"
+            }
+            Clause::SuspicionIsRefuted => "A suspicion spreads to its suspect, which refutes it",
         }
     }
 
@@ -362,7 +380,9 @@ impl Clause {
             Clause::BeliefsMoveForward
             | Clause::OwnIncarnation
             | Clause::RefutesHigher
-            | Clause::DownStaysDown => "SWIM, section 4.2",
+            | Clause::DownStaysDown
+            | Clause::SuspicionIsRefuted => "SWIM, section 4.2",
+            Clause::ReachableIsNotSuspected => "SWIM, section 3.1",
             Clause::RefutedSuspicionEnds => "SWIM, section 4.2; Lifeguard, the buddy system",
             Clause::LiveMemberIsNotDown => {
                 "SWIM, sections 2 and 4.2; Lifeguard, on false positives"

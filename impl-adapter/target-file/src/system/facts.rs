@@ -193,12 +193,12 @@ fn to_value(text: &str) -> Value {
 
 /// The limits of a group, whether each member detects failures alone, and whether members return under their names.
 #[derive(Clone, Copy, Debug)]
-pub struct MembershipClaim(MembershipBounds, bool, bool);
+pub struct MembershipClaim(MembershipBounds, bool, bool, u32);
 
 impl MembershipClaim {
     pub fn property(self) -> Membership {
-        let MembershipClaim(bounds, detects_locally, keeps_names) = self;
-        let property = Membership::within(bounds);
+        let MembershipClaim(bounds, detects_locally, keeps_names, helpers) = self;
+        let property = Membership::within(bounds).with_indirect_probes(helpers);
         let property = if detects_locally { property.with_local_detection() } else { property };
         if keeps_names { property.with_returning_members() } else { property }
     }
@@ -219,7 +219,8 @@ impl SystemKeys {
             fanout: keys.fanout.unwrap_or(1).min(super::NODES_MAX),
             max_messages: keys.max_messages.unwrap_or(u64::MAX),
         };
-        Ok(Some(MembershipClaim(bounds, keys.local_detection, keys.returning_members)))
+        let helpers = keys.indirect_probes.unwrap_or(0);
+        Ok(Some(MembershipClaim(bounds, keys.local_detection, keys.returning_members, helpers)))
     }
 }
 

@@ -504,4 +504,6 @@ keys! { MEMBERSHIP_KEYS, MembershipKeys {
     local_detection: bool = Flag, System;
     /// `true` if members may return under their old names.
     returning_members: bool = Flag, System;
+    /// Number of members that a member asks to probe for it, as in SWIM.
+    indirect_probes: Option<u32> = Integer(0, COUNT_MAX), System;
 }}

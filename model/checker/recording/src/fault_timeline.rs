@@ -32,6 +32,8 @@ pub struct FaultTimeline {
     pub downtimes: Vec<(NodeId, Span)>,
     /// When random noise hit a message, in order.
     pub noise: Vec<Time>,
+    /// The links that have any fault, as sender and receiver, after each change. Empty above 64 nodes.
+    pub faulty_links: Vec<(Time, Vec<(NodeId, NodeId)>)>,
 }
 
 /// An interval of virtual time.
@@ -95,6 +97,14 @@ pub struct WriteGap {
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 impl FaultTimeline {
+    /// Whether the link between two nodes had no fault in either direction during all of this interval.
+    #[must_use]
+    pub fn is_link_clear(&self, one: NodeId, other: NodeId, span: Span) -> bool {
+        let first = self.faulty_links.partition_point(|(at, _)| *at < span.from).saturating_sub(1);
+        let changes = self.faulty_links[first..].iter().take_while(|(at, _)| *at <= span.until);
+        changes.flat_map(|(_, links)| links).all(|it| ![(one, other), (other, one)].contains(it))
+    }
+
     /// The recovery after each fault, in the order of the faults. A fault is left out if, before
     /// the next one, no client waited for a write and there always was a leader.
     pub fn recoveries<'a, S: Spec>(

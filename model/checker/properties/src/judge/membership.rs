@@ -8,7 +8,7 @@ use schism_core::node::Node;
 use schism_history::id::NodeId;
 use schism_history::time::Time;
 use schism_history::verdict::{Failure, Verdict, Violation};
-use schism_recording::fault_timeline::FaultTimeline;
+use schism_recording::fault_timeline::{FaultInterval, FaultTimeline};
 use schism_recording::observation::Observation;
 use schism_recording::trace::End;
 use schism_reference::fact::{Accuracy, Fact, FactRecord, MemberFact, MemberStatus};
@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+mod suspicion;
 #[cfg(test)]
 mod tests;
 
@@ -31,6 +32,7 @@ pub struct Membership {
     bounds: Arc<dyn Fn(u32) -> MembershipBounds + Send + Sync>,
     detects_locally: bool,
     keeps_names: bool,
+    helpers: u32,
 }
 
 impl Membership {
@@ -44,7 +46,12 @@ impl Membership {
     /// message load usually do.
     #[must_use]
     pub fn scaled(bounds: impl Fn(u32) -> MembershipBounds + Send + Sync + 'static) -> Membership {
-        Membership { bounds: Arc::new(bounds), detects_locally: false, keeps_names: false }
+        Membership {
+            bounds: Arc::new(bounds),
+            detects_locally: false,
+            keeps_names: false,
+            helpers: 0,
+        }
     }
 
     /// For a group in which each member decides alone which others are down, as with a phi accrual
@@ -61,6 +68,13 @@ impl Membership {
     pub fn with_returning_members(self) -> Membership {
         Membership { keeps_names: true, ..self }
     }
+
+    /// For a group that follows SWIM: a member asks this number of others to probe for it before it suspects one, and
+    /// then spreads the suspicion. Adds the two clauses on suspicions, unless the number is 0.
+    #[must_use]
+    pub fn with_indirect_probes(self, helpers: u32) -> Membership {
+        Membership { helpers, ..self }
+    }
 }
 
 impl<N: Node> Property<N> for Membership {
@@ -76,6 +90,11 @@ impl<N: Node> Property<N> for Membership {
         let mut checker =
             MembershipChecker::new(self, observation.nodes, observation.fault_timeline());
         checker.skipped = unprovable_clauses(observation.facts);
+        // An indirect probe has four messages and half a period. Only the simulator knows how long they take.
+        let is_slow = |latency: Duration| latency.is_zero() || latency * 8 > checker.bounds.period;
+        if observation.remarks.is_some_and(|remarks| is_slow(remarks.link_latency)) {
+            checker.skipped.push(Clause::ReachableIsNotSuspected);
+        }
         for record in observation.facts {
             if let Fact::Member(fact) = record.fact
                 && let Some(broken) = checker.process_fact(record, fact)
@@ -117,7 +136,9 @@ pub fn unprovable_clauses(facts: &[FactRecord]) -> Vec<Clause> {
         // A new generation begins with the incarnation 0.
         Clause::RefutesHigher => has_joins && !is_logged,
         Clause::BeliefsMoveForward | Clause::DownStaysDown => true,
-        Clause::OwnIncarnation => is_exact && has_joins && has_refutations,
+        Clause::OwnIncarnation | Clause::SuspicionIsRefuted => {
+            is_exact && has_joins && has_refutations
+        }
         Clause::LoadIsBounded => is_exact,
         _ => is_exact && has_joins && has_beliefs,
     };
@@ -200,6 +221,8 @@ const fn headline(clause: Clause) -> &'static str {
         Clause::NewsSpread => "news of a death did not spread",
         Clause::BroadcastsReachAll => "a broadcast did not reach a member",
         Clause::LoadIsBounded => "a member sent too many messages",
+        Clause::ReachableIsNotSuspected => "a reachable member was suspected",
+        Clause::SuspicionIsRefuted => "a live member did not refute a suspicion",
         _ => "the members do not agree at the end",
     }
 }
@@ -212,6 +235,8 @@ pub struct MembershipChecker<'a> {
     detects_locally: bool,
     /// See [`Membership::with_returning_members`].
     keeps_names: bool,
+    /// See [`Membership::with_indirect_probes`].
+    helpers: u32,
     nodes: u32,
     periods: FaultFreePeriods<'a>,
     group: Group,
@@ -222,6 +247,8 @@ pub struct MembershipChecker<'a> {
     dead: Vec<Option<u64>>,
     /// For each node, the highest generation and incarnation that it has reported in any life.
     newest: Vec<Option<(u64, u64)>>,
+    /// For each node, the highest generation and incarnation that any member has suspected.
+    suspected: Vec<Option<(u64, u64)>>,
     /// For each node, the time at which it last left.
     left: Vec<Option<Time>>,
     /// For each node, its incarnation and the time of its last report of sent messages.
@@ -244,6 +271,7 @@ impl<'a> MembershipChecker<'a> {
             bounds,
             detects_locally: property.detects_locally,
             keeps_names: property.keeps_names,
+            helpers: property.helpers,
             nodes,
             periods: FaultFreePeriods::new(timeline, bounds.aftereffect_time()),
             group: Group::new(nodes),
@@ -251,6 +279,7 @@ impl<'a> MembershipChecker<'a> {
             count: 0,
             dead: vec![None; count],
             newest: vec![None; count],
+            suspected: vec![None; count],
             left: vec![None; count],
             sent: vec![None; count],
             heard: BTreeSet::new(),
@@ -353,6 +382,9 @@ impl<'a> MembershipChecker<'a> {
             } => {
                 let is_news = earlier.is_none_or(|earlier| earlier.standing.is_active());
                 if is_news { self.process_down(record, subject, generation) } else { None }
+            }
+            MemberFact::Believes { of, standing: MemberStatus::Suspect, .. } => {
+                self.process_suspicion(record, of, earlier)
             }
             MemberFact::Refutes { incarnation } => {
                 self.process_refutation(record, incarnation);
@@ -584,6 +616,8 @@ fn involved_nodes(node: NodeId, fact: MemberFact) -> Vec<NodeId> {
 pub(crate) enum Obligation {
     /// These members no longer suspect a member that refuted the suspicion.
     Refuted { subject: NodeId, incarnation: u64, members: Vec<(NodeId, u64)>, since: Time },
+    /// A member has refuted the suspicion of one of its incarnations.
+    Suspected { subject: (NodeId, u64), incarnation: u64, from: (NodeId, u64), since: Time },
     /// No member still believes that a node belongs to the group.
     Gone { node: NodeId, since: Time, left: bool },
     /// These members know that a member is down.
@@ -637,6 +671,9 @@ impl MembershipChecker<'_> {
         match obligation {
             Obligation::Refuted { subject, incarnation, members, since } => {
                 self.check_refutation(at, *subject, *incarnation, members, *since)
+            }
+            Obligation::Suspected { subject, incarnation, from, since } => {
+                self.check_suspect(at, *subject, *incarnation, *from, *since)
             }
             Obligation::Gone { node, since, left } => {
                 self.check_departure(at, *node, *since, *left)
@@ -789,11 +826,21 @@ impl<'a> FaultFreePeriods<'a> {
     /// Whether nothing went wrong in this period. Nodes that were down during all of it do not
     /// count.
     pub fn is_fault_free(&self, from: Time, until: Time) -> bool {
+        self.has_only_faults(from, until, |_| false)
+    }
+
+    /// Like [`FaultFreePeriods::is_fault_free`], but some faults do not count.
+    fn has_only_faults(
+        &self,
+        from: Time,
+        until: Time,
+        is_allowed: fn(&FaultInterval) -> bool,
+    ) -> bool {
         let next = self.timeline.noise.partition_point(|at| *at < from);
         if self.timeline.noise.get(next).is_some_and(|at| *at <= until) {
             return false;
         }
-        self.timeline.faults.iter().all(|fault| {
+        self.timeline.faults.iter().filter(|fault| !is_allowed(fault)).all(|fault| {
             let end = fault.span.until
                 + if has_aftereffects(fault.kind) { self.aftereffect_time } else { Duration::ZERO };
             let is_outside = end < from || fault.span.from > until;

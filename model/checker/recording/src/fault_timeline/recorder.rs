@@ -93,8 +93,11 @@ impl<E: Copy> TimelineRecorder<E> {
         });
     }
 
-    /// Records whether there is a usable leader, and which nodes are down.
+    /// Records whether there is a usable leader, which nodes are down, and which links have faults.
     pub fn record_availability(&mut self, cluster: &dyn ObservedCluster, now: Time) {
+        if cluster.nodes() <= u64::BITS as usize {
+            self.record_faulty_links(cluster, now);
+        }
         let leads = |node| cluster.role(node).is_some_and(|role| role.leads());
         self.timeline.had_leader |= nodes(cluster).any(leads);
         let leader = usable_leader(cluster);
@@ -118,6 +121,15 @@ impl<E: Copy> TimelineRecorder<E> {
                 }
                 _ => {}
             }
+        }
+    }
+
+    fn record_faulty_links(&mut self, cluster: &dyn ObservedCluster, now: Time) {
+        let links = nodes(cluster).flat_map(|from| nodes(cluster).map(move |to| (from, to)));
+        let faulty =
+            Vec::from_iter(links.filter(|&(from, to)| from != to && !cluster.is_clear(from, to)));
+        if self.timeline.faulty_links.last().map_or(&[][..], |(_, links)| links) != faulty {
+            self.timeline.faulty_links.push((now, faulty));
         }
     }
 

@@ -302,7 +302,9 @@ fn count_membership(subject: &Subject<AnyNode>, trace: &Trace<AnyNode>, account:
         }
         (true, true) => {
             let skipped = unprovable_clauses(&trace.facts);
-            for clause in membership::Clause::ALL {
+            for clause in
+                membership::Clause::ALL.into_iter().filter(|it| !it.needs_indirect_probes())
+            {
                 let name = format!("membership: {}", clause.name());
                 account.add(Topic::Property, &name, &Entry::once(!skipped.contains(&clause)));
             }

@@ -249,3 +249,50 @@ fn local_detection_may_revise_a_belief_but_needs_a_reason_for_each() {
     let again = format!("{story}\n 5000 n1 believes n2.0 down (incarnation 0)");
     assert_eq!(clause(&again, &local).as_deref(), Some("a responsive member is not declared down"));
 }
+
+/// The explanation of a failure in a group with indirect probes, in which these links are cut for the time `cut`.
+fn explain_with_cuts(run: Run<Group>, links: &[(u32, u32)], cut: Span) -> Option<String> {
+    let links = links.iter().map(|&(from, to)| (NodeId(from), NodeId(to))).collect();
+    let timeline = FaultTimeline {
+        faults: vec![FaultInterval { step: 0, kind: FaultKind::Partitions, span: cut }],
+        faulty_links: vec![(cut.from, links), (cut.until, Vec::new())],
+        ..FaultTimeline::default()
+    };
+    match Membership::within(BOUNDS).with_indirect_probes(2).judge(&Run { timeline, ..run }.seen())
+    {
+        Verdict::Fail(violation) => Some(violation.explanation),
+        _ => None,
+    }
+}
+
+const SUSPICION: &str = "2000 n1 believes n2.0 suspect (incarnation 0)";
+
+#[test]
+fn a_member_is_not_suspected_while_a_helper_reaches_it() {
+    let explain = |nodes, links: &[(u32, u32)]| {
+        explain_with_cuts(run_with(nodes, SUSPICION), links, span(1_000, 3_000))
+    };
+    let reachable = |route| {
+        let start = "n1 suspected n2.0 at 2.000 s, though it was up, and reachable";
+        Some(format!("{start} {route} since 1.700 s."))
+    };
+    assert_eq!(explain(3, &[(1, 3)]), reachable("directly"));
+    assert_eq!(explain(3, &[(2, 1)]), reachable("through n3"));
+    assert_eq!(explain(3, &[(2, 1), (3, 2)]), None);
+    assert_eq!(explain(5, &[(2, 1), (3, 2)]), reachable("through n4"));
+    // n1 may have asked n3 and n4.
+    assert_eq!(explain(5, &[(2, 1), (3, 2), (1, 4)]), None);
+    assert_eq!(judge(&run(SUSPICION)), None, "the group claims no indirect probes");
+}
+
+#[test]
+fn a_wrong_suspicion_is_refuted_once_the_links_work() {
+    let explain =
+        |text: &str, healed| explain_with_cuts(run(text), &[(1, 2), (3, 2)], span(1_000, healed));
+    let missed = "n1 suspected n2.0 at 2.000 s; n2 had not refuted that at 2.200 s, though no \
+                  message was lost in between.";
+    assert_eq!(explain(SUSPICION, 1_990).as_deref(), Some(missed));
+    assert_eq!(explain(SUSPICION, 2_010), None);
+    let refuted = "2020 n2 refutes with incarnation 1\n2030 n1 believes n2.0 alive (incarnation 1)";
+    assert_eq!(explain(&format!("{SUSPICION}\n{refuted}"), 1_990), None);
+}
