@@ -13,7 +13,7 @@ use crate::metadata::{PartitionMetadata, insert};
 use crate::mutants::Bug;
 use crate::replication::Replication;
 use crate::spec::{Op, PARTITIONS, Ret};
-use schism::{Fact, Io, NodeId, RequestId, Time};
+use schism::{Fact, Io, NodeId, Protocol, RequestId, Time};
 use schism_protocols::isr::refines::steps;
 use schism_reference::fact::{Config, Entry, NodeSet};
 use std::collections::BTreeMap;
@@ -154,14 +154,14 @@ impl Replica {
             must_leave: io.incarnation() > 0,
             bug,
         };
+        replica.record_fact(io, |_| Fact::Protocol(Protocol::InSync));
         replica.record_fact(io, |replica| Fact::Booted {
             applied: 0,
             log_last: replica.journal.end(),
         });
         replica.report_appended(0, io);
         replica.report_epoch(io);
-        let config = Config { voters: replicas, ..Config::default() };
-        replica.record_fact(io, |_| Fact::Configured { index: 0, config });
+        replica.report_in_sync(io);
         replica
     }
 
@@ -214,6 +214,7 @@ impl Replica {
         let leader = metadata.leader.map_or(0, |leader| u64::from(leader.0));
         let sets = leader << 32 | metadata.in_sync.0 << 16 | metadata.eligible.0;
         self.record_step(steps::DECISION, [metadata.version, metadata.epoch, sets], io);
+        self.report_in_sync(io);
         let can_commit = self.can_commit();
         if !metadata.is_complete(self.me) {
             self.must_leave = false;
@@ -530,6 +531,16 @@ impl Replica {
     fn record_step(&self, name: &'static str, values: [u64; 3], io: &mut Io<Broker>) {
         if io.wants_detailed_facts() {
             self.record_fact(io, |_| Fact::Custom { name, values });
+        }
+    }
+
+    /// Reports the in-sync set as the voters, and the other replicas as learners.
+    fn report_in_sync(&self, io: &mut Io<Broker>) {
+        let PartitionMetadata { version, in_sync: voters, .. } = self.metadata;
+        let learners = NodeSet(self.replicas.0 & !voters.0);
+        let config = Config { voters, learners, ..Config::default() };
+        if !voters.is_empty() {
+            self.record_fact(io, |_| Fact::Configured { index: version, config });
         }
     }
 
