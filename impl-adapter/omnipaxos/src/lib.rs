@@ -1,17 +1,19 @@
 //! A replicated map on the library omnipaxos, a consensus protocol other than Raft. Its nodes report
-//! their role and no facts, so its mutants measure the search on a system that reveals little.
+//! the facts of Paxos.
 
+mod facts;
 mod mutants;
 mod server;
 mod store;
 
 use mutants::{Bug, MUTANTS};
+use schism::availability::{Adversity, Availability, Guarantee};
 use schism::check::Check;
 use schism::{Nemesis, check};
 use schism_core::built_in::MutantInfo;
 use schism_core::fault::FaultKind;
 use schism_search::any_node::AnyNode;
-use server::Server;
+use server::{Server, TICK};
 
 /// The check of the healthy cluster. The node type is erased here, so that this optimised crate compiles the
 /// code for it.
@@ -31,5 +33,10 @@ const REORDERING: [FaultKind; 4] =
 
 fn cluster_check(bug: Option<Bug>) -> Check<Server> {
     let claim = REORDERING.into_iter().fold(Nemesis::everything(), Nemesis::without);
-    check(move |io| Server::open(bug, io)).survives(claim).linearizable().same_state(|view| *view)
+    let available = Availability::majority_within(TICK * 20)
+        .despite(Adversity::PartialCuts)
+        .despite(Adversity::Returns)
+        .with(Guarantee::EachNode);
+    let check = check(move |io| Server::open(bug, io)).survives(claim).linearizable();
+    check.availability(available).available(TICK * 2)
 }

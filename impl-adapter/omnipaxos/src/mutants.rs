@@ -20,23 +20,23 @@ pub(crate) struct Mutant {
 
 pub(crate) const MUTANTS: &[Mutant] = schism_core::mutants! {
     "OM01" "promise-not-synced": "a promise is written but not synced",
-        bug: Bug::PromiseNotSynced, nodes: 3, known_steps: 4,
-        caught_by: ["agree", "linearizable", "no panic", "converges"];
+        bug: Bug::PromiseNotSynced, nodes: 3, known_steps: 1,
+        caught_by: ["reference", "linearizable", "no panic", "converges"];
     "OM02" "round-forgotten": "a restart forgets in which round the log was accepted",
-        bug: Bug::RoundForgotten, nodes: 3, known_steps: 4,
-        caught_by: ["agree", "linearizable", "no panic", "converges"];
+        bug: Bug::RoundForgotten, nodes: 3, known_steps: 2,
+        caught_by: ["reference", "linearizable", "no panic", "converges"];
     "OM03" "batch-not-atomic": "the parts of an atomic write are saved one by one",
-        bug: Bug::BatchNotAtomic, nodes: 3, known_steps: 4,
-        caught_by: ["agree", "linearizable", "no panic", "converges"];
+        bug: Bug::BatchNotAtomic, nodes: 3, known_steps: 2,
+        caught_by: ["reference", "linearizable", "no panic", "converges"];
     "OM04" "cache-trusted": "a restart takes all that it can read for durable",
-        bug: Bug::CacheTrusted, nodes: 3, known_steps: 8,
-        caught_by: ["agree", "linearizable", "no panic", "converges"];
+        bug: Bug::CacheTrusted, nodes: 3, known_steps: 4,
+        caught_by: ["reference", "linearizable", "no panic", "converges"];
     "OM05" "tail-kept": "a log is not truncated if no new entries follow",
-        bug: Bug::TailKept, nodes: 3, known_steps: 1,
-        caught_by: ["agree", "linearizable", "no panic", "converges"];
+        bug: Bug::TailKept, nodes: 3, known_steps: 2,
+        caught_by: ["reference", "linearizable", "no panic", "converges"];
     "OM06" "undecided-dropped": "a restart drops entries that are not known as decided",
-        bug: Bug::UndecidedDropped, nodes: 3, known_steps: 5,
-        caught_by: ["agree", "linearizable", "no panic", "converges"];
+        bug: Bug::UndecidedDropped, nodes: 3, known_steps: 2,
+        caught_by: ["reference", "linearizable", "no panic", "converges"];
 };
 
 #[cfg(test)]
@@ -59,6 +59,17 @@ mod tests {
             assert_eq!(Some(found.failure), SavedFailure::parse(text).failure, "{name}");
             assert_eq!(judge(None), RunVerdict::Held, "{name}");
             assert_eq!(schedule.steps.len(), mutant.info.known_steps, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_node_that_the_library_leaves_out_rejoins() {
+        for text in [
+            include_str!("../found/higher-promise.schedule"),
+            include_str!("../found/forgotten-promise.schedule"),
+        ] {
+            let cases = cluster_check(None).into_cases().expect("it is valid");
+            assert_eq!(cases.judge(&text.parse().expect("it is well-formed")), RunVerdict::Held);
         }
     }
 }

@@ -1,16 +1,23 @@
 //! The adapter of the library to [`Node`].
 
+use crate::facts;
 use crate::mutants::Bug;
 use crate::store::{Command, Images, State, Store};
 use omnipaxos::messages::Message;
+use omnipaxos::messages::ballot_leader_election::{BLEMessage, HeartbeatMsg};
+use omnipaxos::messages::sequence_paxos::PaxosMsg;
+use omnipaxos::util::LogEntry;
 use omnipaxos::{ClusterConfig, OmniPaxos, ServerConfig};
+use schism::fact::Entry;
 use schism::spec::kv::{Get, Put, PutGet};
-use schism::{Event, Io, Node, Role, Seed};
+use schism::{Event, Fact, Io, Node, Role};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 const FILE: &str = "state";
-const TICK: Duration = Duration::from_millis(50);
+pub(crate) const TICK: Duration = Duration::from_millis(50);
+/// An election in progress causes fewer of them.
+const SIGNS_OF_EXCLUSION_MAX: u32 = 5;
 
 /// A server of a replicated map.
 pub(crate) struct Server {
@@ -21,8 +28,10 @@ pub(crate) struct Server {
     written: State,
     map: BTreeMap<u64, u64>,
     applied: usize,
-    /// A digest of the applied entries.
-    digest: Seed,
+    /// The last epoch in which it was reported as elected.
+    elected: u64,
+    /// Number of messages in a row that show that a leader does not count this node.
+    signs_of_exclusion: u32,
     /// The requests that this node has to answer.
     requests: BTreeSet<u64>,
 }
@@ -39,6 +48,7 @@ impl Server {
             Some(Bug::UndecidedDropped) => state.log.truncate(state.decided),
             _ => {}
         }
+        facts::report_start(&state, io);
         let (id, images) = (io.id().into(), Images::default());
         let nodes = (1..=io.peers().len() as u64 + 1).collect();
         let cluster = ClusterConfig { configuration_id: 1, nodes, flexible_quorum: None };
@@ -60,7 +70,8 @@ impl Server {
             written: state,
             map,
             applied: 0,
-            digest: Seed(0),
+            elected: 0,
+            signs_of_exclusion: 0,
             requests,
         };
         server.flush(io);
@@ -75,20 +86,62 @@ impl Server {
                 if syncs {
                     io.disk().sync(FILE);
                 }
+                facts::report_change(&self.written, &image, io);
                 self.written = image;
             }
+        }
+        let term = facts::epoch(self.written.promise);
+        if self.role().leads() && std::mem::replace(&mut self.elected, term) != term {
+            io.record_fact(Fact::Elected { term });
+        }
+        let decided = self.paxos.read_decided_suffix(self.applied).unwrap_or_default();
+        if !decided.is_empty() {
+            io.record_fact(Fact::Committed { index: self.paxos.get_decided_idx() as u64 });
         }
         let mut messages = Vec::new();
         self.paxos.take_outgoing_messages(&mut messages);
         io.send_all(messages.into_iter().map(|message| (message.get_receiver(), message)));
-        let decided = self.written.log.get(self.applied..self.written.decided);
-        for &Command { request, key, value } in decided.unwrap_or_default() {
-            self.applied += 1;
-            self.digest = self.digest.fork(request);
-            self.map.extend(value.map(|value| (key, value)));
-            if self.requests.remove(&request) {
-                io.ok(request, self.map.get(&key).copied().filter(|_| value.is_none()));
+        for entry in decided {
+            let LogEntry::Decided(command) = entry else { panic!("{entry:?} is read as decided") };
+            self.apply(command, io);
+        }
+    }
+
+    /// Rejoins a leader that keeps showing that it does not count this node. The library would leave the node out for
+    /// as long as that leader lasts (docs/FINDINGS.md).
+    fn rejoin_if_left_out(&mut self, message: &Message<Command>) {
+        let promise = self.paxos.get_promise();
+        let leader = match message {
+            Message::BLE(BLEMessage { msg: HeartbeatMsg::Reply(reply), .. })
+                if reply.happy && reply.ballot == reply.leader && reply.leader < promise =>
+            {
+                reply.leader
             }
+            Message::SequencePaxos(message) => match &message.msg {
+                PaxosMsg::Prepare(prepare) if prepare.n == promise => promise,
+                PaxosMsg::AcceptSync(_) | PaxosMsg::AcceptDecide(_) | PaxosMsg::Accepted(_) => {
+                    self.signs_of_exclusion = 0;
+                    return;
+                }
+                _ => return,
+            },
+            _ => return,
+        };
+        self.signs_of_exclusion += 1;
+        match self.signs_of_exclusion.is_multiple_of(SIGNS_OF_EXCLUSION_MAX) {
+            true if leader < promise => self.paxos.try_become_leader(),
+            true => self.paxos.reconnected(leader.pid),
+            false => {}
+        }
+    }
+
+    fn apply(&mut self, Command { request, key, value }: Command, io: &mut Io<Server>) {
+        self.applied += 1;
+        self.map.extend(value.map(|value| (key, value)));
+        let entry = Entry { term: Entry::UNKNOWN, digest: request, request: Some(request.into()) };
+        io.record_fact(Fact::Applied { index: self.applied as u64, entry, effective: true });
+        if self.requests.remove(&request) {
+            io.ok(request, self.map.get(&key).copied().filter(|_| value.is_none()));
         }
     }
 }
@@ -97,14 +150,14 @@ impl Node for Server {
     type Spec = PutGet;
     type Message = Message<Command>;
     type Timer = ();
-    /// The number of applied entries, and their digest.
-    type View = (u64, u64);
+    /// The number of applied entries.
+    type View = usize;
 
     const CONTAINS_ESCAPES: bool = true;
 
     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
         match event {
-            Event::Request { id, op } if self.role().leads() => {
+            Event::Request { id, op } => {
                 let (key, value) = match op {
                     Put(key, value) => (key, Some(value)),
                     Get(key) => (key, None),
@@ -113,21 +166,30 @@ impl Node for Server {
                 self.requests.insert(command.request);
                 self.paxos.append(command).expect("the configuration never ends");
             }
-            Event::Request { id, .. } => io.refused(id),
-            Event::Message { body, .. } => self.paxos.handle_incoming(body),
+            Event::Message { body, .. } => {
+                self.rejoin_if_left_out(&body);
+                self.paxos.handle_incoming(body);
+            }
             Event::Timer(()) => self.paxos.tick(),
             _ => {}
         }
         self.flush(io);
     }
 
-    fn view(&self) -> (u64, u64) {
-        (self.applied as u64, self.digest.0)
+    fn answers_reads_as_follower(&self) -> bool {
+        true
+    }
+
+    fn view(&self) -> usize {
+        self.applied
     }
 
     fn role(&self) -> Role {
-        let ballot = self.written.promise.unwrap_or_default();
-        let is_leader = ballot.pid == self.id;
-        if is_leader { Role::leader(ballot.n.into()) } else { Role::follower(ballot.n.into()) }
+        let term = facts::epoch(self.written.promise);
+        match self.paxos.get_current_leader() {
+            Some((leader, true)) if leader == self.id => Role::leader(term),
+            Some((leader, false)) if leader == self.id => Role::candidate(term),
+            _ => Role::follower(term),
+        }
     }
 }
