@@ -27,6 +27,7 @@ use std::time::Duration;
 
 mod async_storage;
 mod client_requests;
+pub(crate) mod limits;
 pub mod membership;
 mod mutant_behavior;
 mod snapshots;
@@ -52,6 +53,8 @@ pub struct Server {
     candidate_term: u64,
     /// For each node, the term and the index of the last report about its log.
     reported_matches: Vec<(u64, u64)>,
+    /// The last values of the gauges of [`limits::LIMITS`].
+    reported_usage: Option<[u64; limits::LIMITS.len()]>,
     /// The bug of a mutant; `None` for the correct server.
     hooks: Option<Box<dyn Hooks>>,
 }
@@ -211,6 +214,7 @@ impl Server {
             election_timeout: ElectionTimeout::new(),
             candidate_term: 0,
             reported_matches: vec![(0, 0); nodes as usize],
+            reported_usage: None,
             hooks,
         };
         server.process_ready(io);
@@ -322,6 +326,9 @@ impl Server {
                 Some(within) => self.handle_ready_async(within, io),
                 None => self.handle_ready(io),
             }
+        }
+        if self.config.low_limits && self.hooks.is_none() {
+            self.report_usage(io);
         }
         self.election_timeout.overwrite(&mut self.raft.raft, self.config.election_ticks, io);
         self.clock.set_timer(self.idle_ticks(), io);
@@ -497,6 +504,8 @@ impl ElectionTimeout {
 /// Size limit in bytes if the limits are low: two encoded log entries with one put each, or the
 /// data of three puts.
 const LOW_SIZE_LIMIT: u64 = 80;
+/// Number of unanswered appends to one follower if the limits are low.
+const LOW_IN_FLIGHT_LIMIT: usize = 2;
 
 fn library_config<N: Node>(config: Config, applied: u64, io: &Io<N>) -> ::raft::Config {
     ::raft::Config {
@@ -504,7 +513,7 @@ fn library_config<N: Node>(config: Config, applied: u64, io: &Io<N>) -> ::raft::
         election_tick: config.election_ticks as usize,
         heartbeat_tick: config.heartbeat_ticks as usize,
         max_size_per_msg: if config.low_limits { LOW_SIZE_LIMIT } else { 1 << 20 },
-        max_inflight_msgs: if config.low_limits { 2 } else { 256 },
+        max_inflight_msgs: if config.low_limits { LOW_IN_FLIGHT_LIMIT } else { 256 },
         max_uncommitted_size: if config.low_limits { LOW_SIZE_LIMIT } else { NO_LIMIT },
         max_committed_size_per_ready: if config.low_limits { LOW_SIZE_LIMIT } else { NO_LIMIT },
         batch_append: config.low_limits,

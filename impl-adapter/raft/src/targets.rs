@@ -3,9 +3,11 @@
 
 use crate::Config;
 use crate::mutants::{self, Mutant};
+use crate::raft_rs::limits::LIMITS;
 use crate::raft_rs::{self, Server, membership};
 use schism::check::Check;
-use schism::{Nemesis, check};
+use schism::metric::Bound;
+use schism::{Metric, Nemesis, check};
 use schism_core::availability::{Adversity, Availability, Guarantee};
 use schism_core::built_in::{MutantInfo, Scenario};
 use schism_core::scenarios;
@@ -94,6 +96,10 @@ impl Target {
             None => (raft_check(config), Vec::new()),
         };
         models.extend(config.snapshot_every.map(|_| Coverage::SNAPSHOTS));
+        let limits = LIMITS.into_iter().filter(|_| config.low_limits);
+        let check = limits.fold(check, |check, (name, most)| {
+            check.within(Metric::Gauge(name), Bound::Count(most))
+        });
         Target { name, description, check: with_raft_rules(check, config).erase(), models }
     }
 }
