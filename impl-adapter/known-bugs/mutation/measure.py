@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """Measures how many mechanical mutants of real libraries a plain `schism check` catches. See README.md.
 
-It prints a row for each mutant of the sample, and then the figures. It fails if a library fails without a mutant.
+It prints a row for each mutant of the sample, and the figures of each library. It fails if a library fails without a mutant.
 """
 
 import argparse
 import csv
+import filecmp
 import hashlib
 import json
 import os
@@ -37,8 +38,9 @@ class Library:
     files: str
     # They share the time of a mutant equally.
     targets: str
-    # Whether it stays out of the halves, so that no rule is ever tuned on it.
-    is_untuned: bool = False
+    # Number of mutants, from the lowest hash, whose survivors were known when rules and adapters were last changed.
+    tuned_on: int
+    sample_size: int
 
 
 LIBRARIES: list[Library] = [
@@ -48,15 +50,18 @@ LIBRARIES: list[Library] = [
         "raft.rs raft_log.rs log_unstable.rs raw_node.rs read_only.rs tracker.rs tracker/progress.rs "
         "tracker/inflights.rs quorum/majority.rs quorum/joint.rs confchange/changer.rs confchange/restore.rs",
         "raft-rs-all raft-rs-compacts raft-rs-plain raft-rs-tight",
+        tuned_on=242,
+        sample_size=60,
     ),
-    Library("foca", "2.0.0", "lib.rs member.rs probe.rs broadcast.rs", "foca foca-grows"),
+    Library("foca", "2.0.0", "lib.rs member.rs probe.rs broadcast.rs", "foca foca-grows", tuned_on=58, sample_size=45),
     Library(
         "omnipaxos",
         "0.2.4",
         "ballot_leader_election.rs sequence_paxos/mod.rs sequence_paxos/leader.rs sequence_paxos/follower.rs "
         "storage/internal_storage.rs util.rs",
         "omnipaxos",
-        is_untuned=True,
+        tuned_on=100,
+        sample_size=60,
     ),
 ]
 
@@ -75,15 +80,23 @@ def cargo(*arguments: str) -> str:
     return subprocess.run(["cargo", *arguments], cwd=ROOT, check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
+def copy_if_changed(source: str, destination: str) -> None:
+    """Keeps the time of an unchanged file, so that Cargo does not compile its library again."""
+    if not (os.path.exists(destination) and filecmp.cmp(source, destination, shallow=False)):
+        shutil.copy(source, destination)
+
+
 def build(options: list[str]) -> None:
     """Builds the command with all mutants, and lists them. Cargo's override `paths` leaves the lock file alone."""
     packages = json.loads(cargo("metadata", "--locked", "--format-version=1"))["packages"]
-    shutil.rmtree(COPIES, ignore_errors=True)
     listing = ""
     for library in LIBRARIES:
         [package] = [it for it in packages if (it["name"], it["version"]) == (library.name, library.version)]
-        copy = shutil.copytree(Path(package["manifest_path"]).parent, COPIES / library.name)
-        listing += cargo("run", "--locked", "--quiet", "--package=schism-mutation", str(copy), *library.files.split())
+        with tempfile.TemporaryDirectory() as folder:
+            copy = shutil.copytree(Path(package["manifest_path"]).parent, Path(folder) / library.name)
+            files = library.files.split()
+            listing += cargo("run", "--locked", "--quiet", "--package=schism-mutation", str(copy), *files)
+            shutil.copytree(copy, COPIES / library.name, copy_function=copy_if_changed, dirs_exist_ok=True)
     (COPIES / "mutants.tsv").write_text(listing)
     paths = json.dumps([str(COPIES / library.name) for library in LIBRARIES])
     packages = ["--package=schism-cli", "--package=schism-features", "--features=schism-cli/omnipaxos"]
@@ -115,7 +128,8 @@ def search(mutant: str, target: str, limit: float) -> Search:
                 process.send_signal(signal.SIGINT)
             time.sleep(POLL_SECONDS)
         text = Path(output.name).read_text()
-    if found := re.search(r": found (.*?); shrinking|: FAILED, (.*)|(has not ended)", text):
+    failure = r": found (.*?); shrinking|: FAILED, (.*)|(has not ended|STOPPED before the first case)"
+    if found := re.search(failure, text):
         return Search("caught", found[1] or found[2] or "a case has no end", used, text)
     if not is_stopping or process.returncode < 0:
         return Search("crashed", f"exit {process.returncode}: {text.strip().splitlines()[-1:]}", used, text)
@@ -148,16 +162,11 @@ def measure(mutant: str, reached: dict[str, set[str]], seconds: float) -> tuple[
     return outcome, rule, used
 
 
-def sample(size: int, part: str | None) -> list[str]:
-    """The mutants with the lowest hashes. Those at even positions are for tuning, and the others are held out. The
-    untuned library has a sample of its own, with a third of the size."""
-    libraries = [it.name for it in LIBRARIES if it.is_untuned == (part == "untuned")]
-    names = [line.partition("\t")[0] for line in (COPIES / "mutants.tsv").read_text().splitlines()]
-    names = [name for name in names if name.partition("/")[0] in libraries]
-    chosen = sorted(names, key=lambda name: hashlib.sha256(name.encode()).digest())[:size]
-    if part == "untuned":
-        return sorted(chosen[:size // 3])
-    return sorted(chosen if part is None else chosen[part == "held-out"::2])
+def sample(library: Library, names: set[str]) -> list[str]:
+    """The mutants with the lowest hashes after those that were used for tuning."""
+    own = [name for name in names if name.startswith(f"{library.name}/")]
+    own.sort(key=lambda name: hashlib.sha256(name.encode()).digest())
+    return sorted(own[library.tuned_on:][:library.sample_size])
 
 
 def print_figures(outcomes: dict[str, str]) -> None:
@@ -177,26 +186,26 @@ def print_figures(outcomes: dict[str, str]) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--sample", type=int, default=300, help="number of mutants")
-    parser.add_argument("--part", choices=["tuning", "held-out", "untuned"], help="one half, or the third library")
-    parser.add_argument("--seconds", type=float, default=10, help="CPU seconds for each mutant")
+    parser.add_argument("--library", choices=[it.name for it in LIBRARIES], help="measure only this one")
+    parser.add_argument("--seconds", type=float, default=8, help="CPU seconds for each mutant")
     parser.add_argument("--profile", default="release", help="Cargo's profile")
     parser.add_argument("--no-build", action="store_true", help="use the last build")
     parser.add_argument("mutants", nargs="*", help="measure these instead of the sample")
     options = parser.parse_args()
     if not options.no_build:
         build([f"--profile={options.profile}"])
-    chosen, outcomes = options.mutants or sample(options.sample, options.part), {}
     known = {line.partition("\t")[0] for line in (COPIES / "mutants.tsv").read_text().splitlines()}
-    if unknown := sorted(set(chosen) - known):
+    if unknown := sorted(set(options.mutants) - known):
         sys.exit(f"error: {COPIES / 'mutants.tsv'} does not list {unknown[0]}")
     for library in LIBRARIES:
-        own = [name for name in chosen if name.startswith(f"{library.name}/")]
-        reached = reached_mutants(library, options.seconds) if own else {}
+        own = [name for name in options.mutants or sample(library, known) if name.startswith(f"{library.name}/")]
+        if not own or options.library not in (None, library.name):
+            continue
+        reached, outcomes = reached_mutants(library, options.seconds), {}
         for name in own:
             outcomes[name], rule, used = measure(name, reached, options.seconds)
             print(name, outcomes[name], f"{used:.1f}", rule, sep="\t", flush=True)
-    print_figures(outcomes)
+        print_figures(outcomes)
 
 
 if __name__ == "__main__":
