@@ -7,12 +7,13 @@
 mod file;
 mod indexes;
 
-use file::{FactFile, Order, line_of_time, time_of_line, visit_lines};
+use file::{FactFile, Order, line_of_time, visit_lines};
 use indexes::Indexes;
 use schism_history::spec::object::Object;
 use schism_history::{History, NodeId, Time};
 use schism_properties::judge::replication::{
-    Finding, Log, RefusalExplainer, ask_to_declare, describe_departure, warning_kind,
+    Finding, Log, Names, RefusalExplainer, ask_to_declare, describe_departure, earlier_side,
+    warning_kind,
 };
 use schism_recording::fact_reader::json::Members;
 use schism_recording::fact_reader::shorten;
@@ -148,6 +149,20 @@ fn describe_scope(file: &FactFile, rules: &[&str]) -> Vec<String> {
     let nodes =
         format!("Nodes: {}.", Vec::from_iter(file.names.iter().map(|it| shorten(it))).join(", "));
     parts.into_iter().map(|part| format!("Not checked: {part}.")).chain([nodes]).collect()
+}
+
+impl Names for FactFile {
+    fn node(&self, node: NodeId) -> String {
+        let name = shorten(&self.names[node.index()]);
+        if name.parse::<u64>().is_ok() { format!("node {name}") } else { name }
+    }
+
+    fn time(&self, time: Time) -> String {
+        match line_of_time(time) {
+            line if line > self.times.len() as u64 => "after the last line".to_owned(),
+            line => format!("line {line}"),
+        }
+    }
 }
 
 /// A conflict without its quotes, and the lines to quote.
@@ -359,38 +374,41 @@ impl RecordedLog<'_> {
         };
         let (record, departure) = departures.found.into_iter().find(is_whole)?;
         let kind = warning_kind(departure.kind());
-        let step = describe_departure(self.indexes.restore_departure(departure));
-        let evidence = format!("At {}, {} {step}.", time_of_line(record.order), record.node);
+        let step = describe_departure(self.indexes.restore_departure(departure), self.file);
+        let node = self.file.node(record.node);
+        let evidence = format!("At line {}, {node} {step}.", record.order);
         let request = match (self.file.order, self.protocol) {
             (Order::Unproven, _) => Some(ASK_FOR_ORDER.to_owned()),
             (_, None) => Some(ask_for_protocol(|it| !kind.is_forbidden_by(it))),
             (_, Some(_)) => None,
         };
-        let headline = format!("{} broke a rule of Raft", record.node);
-        Some(self.new_conflict((kind.word(), record.order), [&headline, &evidence], request))
+        let headline = format!("{node} broke a rule of Raft");
+        Some(self.new_conflict((kind.word(), record.order), [headline, evidence], request))
     }
 
     fn explain(&self, finding: &Finding<'_>, missing: Option<&str>) -> Found {
         let refusal = self.indexes.restore_refusal(*finding.refusal);
         let history = &History::<Object>::default();
-        let explainer = RefusalExplainer { history, facts: &self.facts, nodes: self.nodes() };
+        let explainer =
+            RefusalExplainer { history, facts: &self.facts, nodes: self.nodes(), names: self.file };
         let Finding { allowing, .. } = finding;
         let request = missing.map(str::to_owned).or_else(|| {
             (!allowing.is_empty()).then(|| ask_for_protocol(|it| allowing.contains(&it)))
         });
-        let texts = [&explainer.headline(&refusal), &explainer.explain(&refusal)];
-        self.new_conflict((refusal.clause.name(), refusal.record.order), texts, request)
+        let texts = [explainer.headline(&refusal), explainer.explain(&refusal)];
+        let mut found =
+            self.new_conflict((refusal.clause.name(), refusal.record.order), texts, request);
+        found.1.extend(earlier_side(refusal.contradiction).1.map(line_of_time));
+        found
     }
 
     /// `request` asks for the evidence that is missing.
     fn new_conflict(
         &self,
         (rule, line): (&'static str, u64),
-        texts: [&String; 2],
+        [headline, evidence]: [String; 2],
         request: Option<String>,
     ) -> Found {
-        let mut lines = BTreeSet::from([line]);
-        let [headline, evidence] = texts.map(|text| self.in_terms_of_file(text, &mut lines));
         let group = self.group.map(|name| format!("group {name}: ")).unwrap_or_default();
         let conflict = Conflict {
             rule,
@@ -400,39 +418,7 @@ impl RecordedLog<'_> {
             line,
             quotes: Vec::new(),
         };
-        (conflict, lines)
-    }
-
-    /// Replaces the placeholders of an explanation: each node by its name, and each time by its line, which is added to
-    /// `lines`.
-    fn in_terms_of_file(&self, text: &str, lines: &mut BTreeSet<u64>) -> String {
-        let mut words = text.split(' ');
-        let mut result: Vec<String> = Vec::new();
-        while let Some(word) = words.next() {
-            let (stem, rest) =
-                word.split_at(word.find([',', '.', ':', ';', '\'']).unwrap_or(word.len()));
-            let node = stem.strip_prefix('n').and_then(|it| it.parse::<usize>().ok());
-            result.push(match (node, stem.parse::<u64>()) {
-                (Some(node), _) => {
-                    let name = shorten(&self.file.names[node - 1]);
-                    let is_number = name.parse::<u64>().is_ok();
-                    format!("{}{name}{rest}", if is_number { "node " } else { "" })
-                }
-                (_, Ok(line)) if rest == ".000" => {
-                    let unit = words.next().unwrap_or_default().trim_start_matches('s');
-                    if line > self.file.times.len() as u64
-                        && result.last().is_some_and(|it| it == "until")
-                    {
-                        format!("after the last line{unit}")
-                    } else {
-                        lines.insert(line);
-                        format!("line {line}{unit}")
-                    }
-                }
-                _ => word.to_owned(),
-            });
-        }
-        result.join(" ")
+        (conflict, BTreeSet::from([line]))
     }
 
     /// Adds the rules that these facts were enough to check, and the other rules of their protocol.

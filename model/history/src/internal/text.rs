@@ -1,10 +1,9 @@
 //! Writes lists of nodes and durations, for reports and schedules.
 
-use crate::id::NodeId;
 use std::fmt;
 
 /// A list as text: `n1`, `n1 and n2`, `n1, n2 and n3`.
-pub fn join_nodes(nodes: impl IntoIterator<Item = NodeId>) -> String {
+pub fn join_nodes(nodes: impl IntoIterator<Item: fmt::Display>) -> String {
     let names: Vec<String> = nodes.into_iter().map(|node| node.to_string()).collect();
     match &names[..] {
         [] => "no node".to_owned(),

@@ -1,23 +1,25 @@
 //! Checks the facts that nodes report against the reference model of a replicated log, and explains
 //! the first one that the model refuses. The rules are in [`reference`](schism_reference).
 
-use super::{Property, join_nodes};
+use super::Property;
 use logs::logs;
 pub use logs::{Finding, Log, first_refusal};
+use names::Sides;
+pub use names::{Names, RunNames, earlier_side};
 use schism_core::node::Node;
 use schism_history::history::{History, Operation};
 use schism_history::id::{NodeId, RequestId};
 use schism_history::spec::Spec;
-use schism_history::time::Time;
 use schism_history::verdict::{Failure, Verdict, Violation};
 use schism_recording::fact_reader::shorten;
 use schism_recording::observation::Observation;
-use schism_reference::fact::{Config, Entry, Fact, FactRecord, NodeSet, come_from_programs};
+use schism_reference::fact::{Entry, Fact, FactRecord, NodeSet, come_from_programs};
 use schism_reference::internal::{INDEX_MAX, has_room_for};
 use schism_reference::{Clause, Contradiction, Protocol, Refusal, SkippedClauses};
 pub use warnings::{add_protocol_warnings, describe_departure, warning_kind};
 
 mod logs;
+mod names;
 mod slots;
 #[cfg(test)]
 mod tests;
@@ -166,6 +168,7 @@ pub fn violation<N: Node>(
     let explainer = RefusalExplainer {
         history: observation.history,
         facts: log.facts,
+        names: &RunNames,
         nodes: log.group.and_then(|group| group.members).map_or(observation.nodes, NodeSet::len),
     };
     let (mut headline, mut explanation) = (explainer.headline(refusal), explainer.explain(refusal));
@@ -273,24 +276,10 @@ fn requests(refusal: &Refusal) -> [Option<RequestId>; 3] {
 
 /// The nodes that a refusal is about, the earlier one first.
 fn nodes(refusal: &Refusal) -> Vec<NodeId> {
-    let first = match refusal.contradiction {
-        Contradiction::Leader { node, .. }
-        | Contradiction::Gap { node, .. }
-        | Contradiction::Durable { node, .. }
-        | Contradiction::Predecessor { node, .. }
-        | Contradiction::Committed { node, .. }
-        | Contradiction::Applied { node, .. }
-        | Contradiction::Snapshot { node, .. }
-        | Contradiction::Accepted { node, .. }
-        | Contradiction::Chosen { node, .. }
-        | Contradiction::Owner { node, .. }
-        | Contradiction::Disjoint { first: Some((node, _)), .. }
-        | Contradiction::Configuration { first: Some((node, _)), .. } => node,
-        _ => match refusal.record.fact {
-            Fact::VoteGranted { from: other, .. } | Fact::Matched { follower: other, .. } => other,
-            _ => refusal.record.node,
-        },
-    };
+    let first = earlier_side(refusal.contradiction).0.unwrap_or(match refusal.record.fact {
+        Fact::VoteGranted { from: other, .. } | Fact::Matched { follower: other, .. } => other,
+        _ => refusal.record.node,
+    });
     let mut nodes = vec![first, refusal.record.node];
     nodes.dedup();
     nodes
@@ -301,6 +290,7 @@ pub struct RefusalExplainer<'a, S: Spec> {
     pub history: &'a History<S>,
     pub facts: &'a [FactRecord],
     pub nodes: u32,
+    pub names: &'a dyn Names,
 }
 
 impl<S: Spec> RefusalExplainer<'_, S> {
@@ -346,10 +336,10 @@ impl<S: Spec> RefusalExplainer<'_, S> {
         if let Some((headline, _)) = self.describe_slot_refusal(refusal) {
             return headline;
         }
-        let (node, about) = (refusal.record.node, entry(refusal));
-        let about = about.map(|entry| self.entry(&entry)).unwrap_or_default();
-        if let Contradiction::Gap { node, .. } = refusal.contradiction {
-            return format!("{node} skipped {about}");
+        let Sides { reporter: node, node: other, .. } = self.names.sides(refusal);
+        let about = entry(refusal).map(|entry| self.entry(&entry)).unwrap_or_default();
+        if let Contradiction::Gap { .. } = refusal.contradiction {
+            return format!("{other} skipped {about}");
         }
         match (refusal.clause, refusal.record.fact) {
             (Clause::OneLeader, Fact::Elected { term }) => format!("two leaders in term {term}"),
@@ -361,7 +351,7 @@ impl<S: Spec> RefusalExplainer<'_, S> {
                 format!("{node} voted twice in term {term}")
             }
             (Clause::VoteNeverChanges, Fact::VoteGranted { from, term, .. }) => {
-                format!("{from} voted twice in term {term}")
+                format!("{} voted twice in term {term}", self.names.node(from))
             }
             (Clause::LeaderOnlyAppends, _) => format!("leader {node} rewrote its log"),
             (Clause::LogsMatch, Fact::Appended { index, .. }) => match refusal.contradiction {
@@ -401,6 +391,7 @@ impl<S: Spec> RefusalExplainer<'_, S> {
             (Clause::ChosenValueStays, _) => format!("{node} replaced a committed entry"),
             (Clause::TermsNeverFall, _) => format!("the terms in the log of {node} fall"),
             (Clause::MatchedIsStored, Fact::Matched { follower, .. }) => {
+                let follower = self.names.node(follower);
                 format!("leader {node} counts an entry that {follower} has not stored")
             }
             (clause, _) => clause.name().to_owned(),
@@ -412,27 +403,27 @@ impl<S: Spec> RefusalExplainer<'_, S> {
         if let Some((_, explanation)) = self.describe_slot_refusal(refusal) {
             return explanation;
         }
-        let FactRecord { node: reporter, time: now, .. } = refusal.record;
+        let Sides { reporter, now, node, time } = self.names.sides(refusal);
         match (refusal.contradiction, refusal.record.fact) {
-            (Contradiction::Leader { node, time }, Fact::Elected { term }) => format!(
+            (Contradiction::Leader { .. }, Fact::Elected { term }) => format!(
                 "{node} and {reporter} were both elected leader of term {term}: {node} at {time}, \
                  {reporter} at {now}."
             ),
-            (Contradiction::Term { term, time, restarted }, Fact::Elected { term: back }) => {
+            (Contradiction::Term { term, restarted, .. }, Fact::Elected { term: back }) => {
                 format!(
                     "{reporter} was in term {term} at {time}{} and was elected leader of term \
                      {back} at {now}.",
                     restart_note(restarted)
                 )
             }
-            (Contradiction::Term { term, time, restarted }, Fact::Term { term: back, .. }) => {
+            (Contradiction::Term { term, restarted, .. }, Fact::Term { term: back, .. }) => {
                 format!(
                     "{reporter} was in term {term} at {time}{} and was in term {back} at {now}.",
                     restart_note(restarted)
                 )
             }
-            (Contradiction::Vote { vote, time, restarted }, _) => {
-                self.explain_vote(refusal, (vote, time), restarted)
+            (Contradiction::Vote { vote, restarted, .. }, _) => {
+                self.explain_vote(refusal, vote, restarted)
             }
             (Contradiction::Quorum { entry, holders, needed }, Fact::Committed { index }) => {
                 let what = entry.map(|entry| format!(", {},", self.entry(&entry)));
@@ -440,7 +431,7 @@ impl<S: Spec> RefusalExplainer<'_, S> {
                     "{reporter} reported index {index}{} as committed at {now}, but {} can have it \
                      on disk: {} of {} nodes, and {needed} are needed.",
                     what.unwrap_or_default(),
-                    only_nodes(holders),
+                    self.names.only_nodes(holders),
                     holders.count_ones(),
                     self.nodes
                 )
@@ -462,7 +453,8 @@ impl<S: Spec> RefusalExplainer<'_, S> {
 
     /// Explains why a truncation by a leader, or its belief about a follower, was refused.
     fn explain_log_detail(&self, refusal: &Refusal) -> String {
-        let FactRecord { node: reporter, time: now, fact, .. } = refusal.record;
+        let Sides { reporter, now, .. } = self.names.sides(refusal);
+        let fact = refusal.record.fact;
         match (refusal.contradiction, fact) {
             (Contradiction::Log { leads, last: before, .. }, Fact::Truncated { last }) => format!(
                 "{reporter} removed all entries after index {last} at {now}, while it led term \
@@ -472,6 +464,7 @@ impl<S: Spec> RefusalExplainer<'_, S> {
                 Contradiction::Unstored { entry, own_entry, last },
                 Fact::Matched { follower, index },
             ) => {
+                let follower = self.names.node(follower);
                 let (what, has) = match (entry, own_entry) {
                     (Some(entry), Some(own_entry)) => {
                         let (what, own) = self.describe_distinct(&entry, &own_entry);
@@ -494,18 +487,17 @@ impl<S: Spec> RefusalExplainer<'_, S> {
         }
     }
 
-    fn explain_vote(
-        &self,
-        refusal: &Refusal,
-        (vote, time): (NodeId, Time),
-        restarted: bool,
-    ) -> String {
-        let FactRecord { node: reporter, time: now, fact, .. } = refusal.record;
+    fn explain_vote(&self, refusal: &Refusal, vote: NodeId, restarted: bool) -> String {
+        let Sides { reporter, now, time, .. } = self.names.sides(refusal);
+        let (fact, vote) = (refusal.record.fact, self.names.node(vote));
         let (term, again) = match fact {
-            Fact::Term { term, vote: Some(vote) } => (term, format!("voted for {vote}")),
+            Fact::Term { term, vote: Some(vote) } => {
+                (term, format!("voted for {}", self.names.node(vote)))
+            }
             Fact::Term { term, .. } => (term, "had no vote".to_owned()),
             Fact::Elected { term } => (term, "was elected by its own vote".to_owned()),
             Fact::VoteGranted { from, term, .. } => {
+                let from = self.names.node(from);
                 return format!(
                     "{vote} received the vote of {from} in term {term} at {time}, and {reporter} \
                      received its vote in the same term at {now}."
@@ -521,7 +513,7 @@ impl<S: Spec> RefusalExplainer<'_, S> {
     }
 
     fn appended(&self, refusal: &Refusal, index: u64, new: &Entry) -> String {
-        let FactRecord { node: reporter, time: now, .. } = refusal.record;
+        let Sides { reporter, now, node, time } = self.names.sides(refusal);
         let description = self.entry(new);
         match refusal.contradiction {
             Contradiction::Log { leads, last, entry: Some(old) } if old != *new => {
@@ -546,7 +538,7 @@ impl<S: Spec> RefusalExplainer<'_, S> {
                 "{reporter} wrote {description} at index {index} at {now}, but its log had ended \
                  at {last}."
             ),
-            Contradiction::Durable { entry, node, time } => {
+            Contradiction::Durable { entry, .. } => {
                 let (new, old) = self.describe_distinct(new, &entry);
                 format!(
                     "{reporter} has {new} at index {index} of its log since {now}, where {node} \
@@ -554,7 +546,7 @@ impl<S: Spec> RefusalExplainer<'_, S> {
                     entry.term
                 )
             }
-            Contradiction::Predecessor { index: below, own_entry, other, node, .. } => {
+            Contradiction::Predecessor { index: below, own_entry, other, .. } => {
                 let (own_entry, other) = self.describe_distinct(&own_entry, &other);
                 let both = if reporter == node {
                     format!("an earlier and the current log of {node}")
@@ -568,7 +560,7 @@ impl<S: Spec> RefusalExplainer<'_, S> {
                     description.trim_end_matches(&term)
                 )
             }
-            Contradiction::Committed { index: gone, entry: Some(old), node, time, .. } => {
+            Contradiction::Committed { index: gone, entry: Some(old), .. } => {
                 let (new, old) = self.describe_distinct(new, &old);
                 let report = format!("which {node} had reported as committed at {time}");
                 if gone == index {
@@ -587,30 +579,30 @@ impl<S: Spec> RefusalExplainer<'_, S> {
     }
 
     fn applied(&self, refusal: &Refusal, index: u64, new: &Entry) -> String {
-        let FactRecord { node: reporter, time: now, .. } = refusal.record;
+        let Sides { reporter, now, node, time } = self.names.sides(refusal);
         let description = self.entry(new);
         match (refusal.clause, refusal.contradiction) {
-            (Clause::ExecutedOnce, Contradiction::Applied { index: first, node, time, .. }) => {
+            (Clause::ExecutedOnce, Contradiction::Applied { index: first, .. }) => {
                 format!(
                     "{description} was executed twice: {node} applied it at index {first} at \
                      {time}, and {reporter} applied it at index {index} at {now}."
                 )
             }
-            (_, Contradiction::Applied { entry, node, time, .. }) => {
+            (_, Contradiction::Applied { entry, .. }) => {
                 let (new, old) = self.describe_distinct(new, &entry);
                 format!(
                     "{reporter} applied {new} at index {index} at {now}, where {node} had applied \
                      {old} at {time}."
                 )
             }
-            (_, Contradiction::Committed { entry: Some(entry), node, time, .. }) => {
+            (_, Contradiction::Committed { entry: Some(entry), .. }) => {
                 let (new, old) = self.describe_distinct(new, &entry);
                 format!(
                     "{reporter} applied {new} at index {index} at {now}, where {node} had reported \
                      {old} as committed at {time}."
                 )
             }
-            (clause, Contradiction::Gap { node, time }) => format!(
+            (clause, Contradiction::Gap { .. }) => format!(
                 "{reporter} applied {description} at index {index} at {now}, but {node} had {} at \
                  {time} without applying this one.",
                 match clause {
@@ -633,9 +625,9 @@ impl<S: Spec> RefusalExplainer<'_, S> {
 
     /// Explains that a node lacks a committed entry, or has a different one in its place.
     fn committed(&self, refusal: &Refusal) -> String {
-        let FactRecord { node: reporter, time: now, fact, .. } = refusal.record;
-        let Contradiction::Committed { index, entry, node, time, own_entry, last } =
-            refusal.contradiction
+        let Sides { reporter, now, node, time } = self.names.sides(refusal);
+        let fact = refusal.record.fact;
+        let Contradiction::Committed { index, entry, own_entry, last, .. } = refusal.contradiction
         else {
             return self.explain_fallback(refusal);
         };
@@ -725,7 +717,8 @@ impl<S: Spec> RefusalExplainer<'_, S> {
 
     /// Explains why a fact about voters, a configuration or a snapshot was refused.
     pub fn explain_voters(&self, refusal: &Refusal) -> String {
-        let FactRecord { node: reporter, time: now, fact, .. } = refusal.record;
+        let Sides { reporter, now, node, time } = self.names.sides(refusal);
+        let fact = refusal.record.fact;
         match (refusal.contradiction, fact) {
             (Contradiction::Voters { entry, holders, index: since, config }, fact) => {
                 let what = match (fact, entry) {
@@ -744,17 +737,17 @@ impl<S: Spec> RefusalExplainer<'_, S> {
                 format!(
                     "{reporter} {what} at {now}, but of the voters {} can have {did}; since index \
                      {since}, a majority of {} is needed.",
-                    only_nodes(voters.0),
-                    describe_voters(&config)
+                    self.names.only_nodes(voters.0),
+                    self.names.voters(&config)
                 )
             }
-            (Contradiction::Configuration { index, config, first: Some((node, time)) }, fact) => {
-                let other = describe_config(&config);
+            (Contradiction::Configuration { index, config, first: Some(_) }, fact) => {
+                let other = self.names.config(&config);
                 match fact {
                     Fact::Configured { index: own_index, config } => format!(
                         "{reporter} reported at {now} that it uses {} since index {own_index}, but \
                          {node} had reported at {time} that it uses {other} since index {index}.",
-                        describe_config(&config)
+                        self.names.config(&config)
                     ),
                     _ => format!(
                         "{reporter} applied an entry after index {index} at {now} without using \
@@ -768,17 +761,17 @@ impl<S: Spec> RefusalExplainer<'_, S> {
             ) => format!(
                 "{reporter} went from {} (index {index}) to {} (index {new}) at {now}: a majority \
                  of the first and a majority of the second may have no node in common.",
-                describe_config(&old),
-                describe_config(&config)
+                self.names.config(&old),
+                self.names.config(&config)
             ),
             (against, Fact::Snapshot { index, term, digest }) => match against {
-                Contradiction::Snapshot { term: other, digest: old, node, time } => format!(
+                Contradiction::Snapshot { term: other, digest: old, .. } => format!(
                     "{reporter} has a snapshot up to index {index}{} since {now}, where {node} had \
                      one{} at {time}.",
                     describe_snapshot(term, digest),
                     describe_snapshot(other, old)
                 ),
-                Contradiction::Applied { entry, node, time, .. } => format!(
+                Contradiction::Applied { entry, .. } => format!(
                     "{reporter} has a snapshot up to index {index} of term {term} since {now}, \
                      where {node} had applied an entry of term {} at {time}.",
                     entry.term
@@ -826,38 +819,4 @@ fn describe_snapshot(term: u64, digest: u64) -> String {
 
 fn restart_note(restarted: bool) -> &'static str {
     if restarted { ", restarted," } else { "" }
-}
-
-/// A list as text: `no node`, `only n1`, `only n1 and n3`.
-fn only_nodes(nodes: u64) -> String {
-    if nodes == 0 {
-        "no node".to_owned()
-    } else {
-        format!("only {}", join_nodes(NodeSet(nodes).iter()))
-    }
-}
-
-/// The voters whose majorities are needed: `n1, n2 and n3`, or `n1 and n4, and one of n1, n2 and
-/// n3` for a joint configuration.
-fn describe_voters(config: &Config) -> String {
-    let voters = join_nodes(config.voters.iter());
-    if config.outgoing.is_empty() {
-        voters
-    } else {
-        format!("{voters}, and one of {}", join_nodes(config.outgoing.iter()))
-    }
-}
-
-/// All members of a configuration: `voters n1, n2 and n3`, `voters n1 and n4 jointly with n1 and
-/// n2, learner n5`.
-fn describe_config(config: &Config) -> String {
-    let mut text = format!("voters {}", join_nodes(config.voters.iter()));
-    if !config.outgoing.is_empty() {
-        text = format!("{text} jointly with {}", join_nodes(config.outgoing.iter()));
-    }
-    match config.learners.len() {
-        0 => text,
-        1 => format!("{text}, learner {}", join_nodes(config.learners.iter())),
-        _ => format!("{text}, learners {}", join_nodes(config.learners.iter())),
-    }
 }

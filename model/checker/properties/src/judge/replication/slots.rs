@@ -1,7 +1,6 @@
 //! Explains the refusals that are about promises, single slots, sizes of quorums, in-sync sets and leases.
 
-use super::{RefusalExplainer, join_nodes, only_nodes, restart_note};
-use schism_history::id::NodeId;
+use super::{RefusalExplainer, Sides, restart_note};
 use schism_history::spec::Spec;
 use schism_history::time::Time;
 use schism_reference::fact::{Entry, Fact, FactRecord, NodeSet, Quorums};
@@ -34,21 +33,21 @@ const fn slot_and_value(fact: Fact) -> Option<(u64, u64)> {
     }
 }
 
-fn describe_quorums(Quorums { voters, elect, commit }: Quorums) -> String {
-    format!("{elect} of {} elect and {commit} commit", join_nodes(voters.iter()))
-}
-
-fn describe_lease(token: Option<u64>, until: Option<Time>) -> String {
-    let token = token.map(|token| format!(" with token {token}"));
-    token.into_iter().chain(until.map(|until| format!(" until {until}"))).collect()
-}
-
 impl<S: Spec> RefusalExplainer<'_, S> {
+    fn describe_quorums(&self, Quorums { voters, elect, commit }: Quorums) -> String {
+        format!("{elect} of {} elect and {commit} commit", self.names.nodes(voters))
+    }
+
+    fn describe_lease(&self, token: Option<u64>, until: Option<Time>) -> String {
+        let token = token.map(|token| format!(" with token {token}"));
+        token.into_iter().chain(until.map(|it| format!(" until {}", self.names.time(it)))).collect()
+    }
+
     /// `None` if the refusal is about a log.
     pub(super) fn describe_slot_refusal(&self, refusal: &Refusal) -> Option<Description> {
-        let FactRecord { node: reporter, time: now, fact, .. } = refusal.record;
-        Some(match (refusal.contradiction, fact) {
-            (Contradiction::Term { term, time, restarted }, Fact::Promised { epoch }) => (
+        let Sides { reporter, now, node, time } = self.names.sides(refusal);
+        Some(match (refusal.contradiction, refusal.record.fact) {
+            (Contradiction::Term { term, restarted, .. }, Fact::Promised { epoch }) => (
                 format!("{reporter} went back on its promise"),
                 format!(
                     "{reporter} promised epoch {term} at {time}{} and had promised only epoch \
@@ -56,7 +55,7 @@ impl<S: Spec> RefusalExplainer<'_, S> {
                     restart_note(restarted)
                 ),
             ),
-            (Contradiction::Term { term, time, restarted }, Fact::Accepted { .. }) => (
+            (Contradiction::Term { term, restarted, .. }, Fact::Accepted { .. }) => (
                 self.headline_of_values(refusal),
                 format!(
                     "{reporter} promised epoch {term} at {time}{} and {}.",
@@ -71,31 +70,30 @@ impl<S: Spec> RefusalExplainer<'_, S> {
             (Contradiction::Disjoint { quorums, first }, Fact::Quorums(new)) => {
                 (String::from("two quorums without a node in common"), {
                     let other = match first {
-                        Some((node, time)) => format!(", and {node} reported at {time} that"),
+                        Some(_) => format!(", and {node} reported at {time} that"),
                         None => ", and before that".to_owned(),
                     };
-                    let other =
-                        (quorums != new).then(|| format!("{other} {}", describe_quorums(quorums)));
+                    let other = (quorums != new)
+                        .then(|| format!("{other} {}", self.describe_quorums(quorums)));
                     format!(
                         "{reporter} reported at {now} that {}{}. A new leader can then miss a chosen value.",
-                        describe_quorums(new),
+                        self.describe_quorums(new),
                         other.unwrap_or_default()
                     )
                 })
             }
-            (
-                Contradiction::Owner { node, token, until, time },
-                Fact::Owns { token: own, until: end },
-            ) => (
+            (Contradiction::Owner { token, until, .. }, Fact::Owns { token: own, until: end }) => (
                 match token.filter(|_| token == own) {
                     Some(token) => format!("two owners of token {token}"),
-                    None if until > Some(now) => "two owners at one time".to_owned(),
+                    None if until > Some(refusal.record.time) => {
+                        "two owners at one time".to_owned()
+                    }
                     None => format!("{reporter} relies on a lease that a later one has replaced"),
                 },
                 format!(
                     "{reporter} became the owner{} at {now}, but {node} had become the owner{} at {time}.",
-                    describe_lease(own, end),
-                    describe_lease(token, until)
+                    self.describe_lease(own, end),
+                    self.describe_lease(token, until)
                 ),
             ),
             _ => return self.describe_missing_quorum(refusal),
@@ -103,27 +101,27 @@ impl<S: Spec> RefusalExplainer<'_, S> {
     }
 
     fn describe_missing_quorum(&self, refusal: &Refusal) -> Option<Description> {
-        let FactRecord { node: reporter, time: now, fact, .. } = refusal.record;
+        let (Sides { reporter, now, .. }, fact) = (self.names.sides(refusal), refusal.record.fact);
         let is_election = matches!(fact, Fact::Elected { .. });
         let did = if is_election { "promised it" } else { "it on disk" };
         let is_of_slot = matches!(fact, Fact::Chosen { .. } | Fact::Applied { .. });
         let shortfall = match refusal.contradiction {
             Contradiction::TooFew { holders, voters, needed } => format!(
                 "{} can have {did} in one epoch, and a quorum is {needed} of {}",
-                only_nodes(holders),
-                join_nodes(voters.iter())
+                self.names.only_nodes(holders),
+                self.names.nodes(voters)
             ),
             Contradiction::Lacking { index: 0, nodes, config, .. } => format!(
                 "{} never stored it, and a commit needs all of {}",
-                join_nodes(NodeSet(nodes).iter()),
-                join_nodes(config.voters.iter())
+                self.names.nodes(NodeSet(nodes)),
+                self.names.nodes(config.voters)
             ),
             Contradiction::Lacking { index, entry, nodes, config } => {
-                let lacking = join_nodes(NodeSet(nodes).iter());
+                let lacking = self.names.nodes(NodeSet(nodes));
                 let explanation = format!(
                     "{reporter} reported at {now} that {} are in sync, but {lacking} never stored {}, \
                      which is committed at index {index}.",
-                    join_nodes(config.voters.iter()),
+                    self.names.nodes(config.voters),
                     entry.map_or("the entry".to_owned(), |entry| self.entry(&entry))
                 );
                 return Some((
@@ -136,7 +134,7 @@ impl<S: Spec> RefusalExplainer<'_, S> {
             {
                 format!(
                     "{} can have {did} in one epoch, and a majority is needed",
-                    only_nodes(holders)
+                    self.names.only_nodes(holders)
                 )
             }
             _ => return None,
@@ -152,7 +150,7 @@ impl<S: Spec> RefusalExplainer<'_, S> {
     }
 
     fn headline_of_values(&self, refusal: &Refusal) -> String {
-        let node = refusal.record.node;
+        let node = self.names.node(refusal.record.node);
         let slot = match refusal.contradiction {
             Contradiction::Accepted { slot, .. } | Contradiction::Chosen { slot, .. } => slot,
             _ => 0,
@@ -184,14 +182,14 @@ impl<S: Spec> RefusalExplainer<'_, S> {
         }
     }
 
-    fn describe_acceptance(&self, slot: u64, value: u64, epoch: u64, time: Time) -> String {
+    fn describe_acceptance(&self, slot: u64, value: u64, epoch: u64, time: &str) -> String {
         format!("accepted {} for slot {slot} in epoch {epoch} at {time}", self.value(value))
     }
 
     /// The refused fact, as the words after the name of its node.
     fn describe_step(&self, refusal: &Refusal) -> String {
-        let FactRecord { time: now, fact, .. } = refusal.record;
-        match fact {
+        let now = &self.names.time(refusal.record.time);
+        match refusal.record.fact {
             Fact::Accepted { slot, epoch, value } => {
                 self.describe_acceptance(slot, value, epoch, now)
             }
@@ -213,28 +211,25 @@ impl<S: Spec> RefusalExplainer<'_, S> {
 
     /// The other side of a refusal that is about a value.
     fn describe_earlier(&self, refusal: &Refusal) -> String {
-        let name = |node: NodeId| {
-            if node == refusal.record.node { "it".to_owned() } else { node.to_string() }
-        };
+        let Sides { reporter, node, time, .. } = self.names.sides(refusal);
+        let node = if node == reporter { "it" } else { &node };
         match refusal.contradiction {
-            Contradiction::Accepted { slot, entry, node, time } => {
+            Contradiction::Accepted { slot, entry, .. } => {
                 format!(
-                    "{} had {}",
-                    name(node),
-                    self.describe_acceptance(slot, entry.digest, entry.term, time)
+                    "{node} had {}",
+                    self.describe_acceptance(slot, entry.digest, entry.term, &time)
                 )
             }
-            Contradiction::Chosen { slot, value, acceptors: 0, node, time, .. } => {
+            Contradiction::Chosen { slot, value, acceptors: 0, .. } => {
                 format!(
-                    "{} had reported {} as chosen for slot {slot} at {time}",
-                    name(node),
+                    "{node} had reported {} as chosen for slot {slot} at {time}",
                     self.value(value)
                 )
             }
-            Contradiction::Chosen { slot, value, epoch, acceptors, time, .. } => format!(
+            Contradiction::Chosen { slot, value, epoch, acceptors, .. } => format!(
                 "{} was chosen for slot {slot} at {time}, when {} had accepted it in epoch {epoch}",
                 self.value(value),
-                join_nodes(NodeSet(acceptors).iter())
+                self.names.nodes(NodeSet(acceptors))
             ),
             _ => unreachable!("the caller has matched one of these"),
         }

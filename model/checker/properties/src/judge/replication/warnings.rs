@@ -1,6 +1,7 @@
 //! Raises the warnings about rules that only some protocols have. The declared protocol decides their weight.
 
 use super::logs::{Log, logs};
+use super::{Names, RunNames};
 use schism_core::node::Node;
 use schism_core::warning::{Warning, WarningKind};
 use schism_history::time::Time;
@@ -22,10 +23,9 @@ pub fn add_protocol_warnings<N: Node>(trace: &mut Trace<N>, nodes: u32, now: Tim
         let departures = find_departures(log.new_checker(nodes), log.facts);
         checked.extend(departures.checked.iter().copied().map(warning_kind));
         checked.extend((!calm_periods.is_empty()).then_some(WarningKind::UnstableLeader));
-        let of_steps = departures
-            .found
-            .iter()
-            .map(|(record, it)| (warning_kind(it.kind()), *record, describe_departure(*it)));
+        let of_steps = departures.found.iter().map(|(record, it)| {
+            (warning_kind(it.kind()), *record, describe_departure(*it, &RunNames))
+        });
         let of_periods =
             calm_periods.iter().filter_map(|period| find_unstable_leader(log, nodes, *period));
         for (kind, record, text) in of_steps.chain(of_periods) {
@@ -49,14 +49,15 @@ pub fn warning_kind(kind: DepartureKind) -> WarningKind {
 
 /// A sentence that follows the name of the node.
 #[must_use]
-pub fn describe_departure(departure: Departure) -> String {
+pub fn describe_departure(departure: Departure, names: &dyn Names) -> String {
     let end = |(term, index): LogEnd| match index {
         0 => "is empty".to_owned(),
         _ => format!("ends at index {index} of term {term}"),
     };
     match departure {
         Departure::StaleVote { term, candidate, of_candidate, own } => format!(
-            "voted for {candidate} in term {term}, although the candidate's log {} and its own {}",
+            "voted for {} in term {term}, although the candidate's log {} and its own {}",
+            names.node(candidate),
             end(of_candidate),
             end(own)
         ),
