@@ -12,6 +12,7 @@ use schism::check::Check;
 use schism::{Nemesis, check};
 use schism_core::built_in::MutantInfo;
 use schism_core::fault::FaultKind;
+use schism_properties::judge::Available;
 use schism_search::any_node::AnyNode;
 use server::{Server, TICK};
 
@@ -38,5 +39,5 @@ fn cluster_check(bug: Option<Bug>) -> Check<Server> {
         .despite(Adversity::Returns)
         .with(Guarantee::EachNode);
     let check = check(move |io| Server::open(bug, io)).survives(claim).linearizable();
-    check.availability(available).available(TICK * 2)
+    check.availability(available).property(Available::within(TICK * 2).scaled_with_latency())
 }

@@ -27,6 +27,8 @@ pub(crate) struct Server {
     /// The content of the file.
     written: State,
     map: BTreeMap<u64, u64>,
+    /// The last decided index that it has reported.
+    committed: u64,
     applied: usize,
     /// The last epoch in which it was reported as elected.
     elected: u64,
@@ -69,6 +71,7 @@ impl Server {
             images,
             written: state,
             map,
+            committed: 0,
             applied: 0,
             elected: 0,
             signs_of_exclusion: 0,
@@ -94,14 +97,14 @@ impl Server {
         if self.role().leads() && std::mem::replace(&mut self.elected, term) != term {
             io.record_fact(Fact::Elected { term });
         }
-        let decided = self.paxos.read_decided_suffix(self.applied).unwrap_or_default();
-        if !decided.is_empty() {
-            io.record_fact(Fact::Committed { index: self.paxos.get_decided_idx() as u64 });
+        let index = self.paxos.get_decided_idx() as u64;
+        if std::mem::replace(&mut self.committed, index) != index {
+            io.record_fact(Fact::Committed { index });
         }
         let mut messages = Vec::new();
         self.paxos.take_outgoing_messages(&mut messages);
         io.send_all(messages.into_iter().map(|message| (message.get_receiver(), message)));
-        for entry in decided {
+        for entry in self.paxos.read_decided_suffix(self.applied).unwrap_or_default() {
             let LogEntry::Decided(command) = entry else { panic!("{entry:?} is read as decided") };
             self.apply(command, io);
         }
