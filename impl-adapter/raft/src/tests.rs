@@ -392,3 +392,18 @@ fn a_stalled_leader_still_leads_and_answers_later() {
     assert_eq!((outcomes(&trace), failures(&trace, 3)), (vec![DONE], vec![]));
     assert_eq!(leaders(&trace).len(), 1);
 }
+
+#[test]
+fn a_wiped_node_may_catch_up_but_not_vote_as_if_it_were_new() {
+    let text = "nodes 3  quiet  survives crashes partitions damage
+                @elected +50ms isolate n3\n@+0ms wipe n3\n@+1ms restart n3
+                @+500ms restart-all\n@+1s heal";
+    let clauses = |pre_vote| {
+        let config = Config { pre_vote, check_quorum: pre_vote, ..Config::default() };
+        let failures = failures(&run_with(text, config, Recording::ALL), 3);
+        Vec::from_iter(failures.into_iter().map(|failure| failure.clause))
+    };
+    assert_eq!(clauses(false), ["a vote never changes"]);
+    // Without an answer to its pre-vote, n3 casts no vote until it has the log again.
+    assert_eq!(clauses(true), [""; 0]);
+}

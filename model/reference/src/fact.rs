@@ -231,6 +231,9 @@ pub enum Fact {
     Released,
     /// The protocol of the node's log. Report it first after each start. A declaration of the check overrides it.
     Protocol(Protocol),
+    /// A fault has damaged the node's disk, so each later start may lack any durable state. The simulator records this,
+    /// not the node.
+    Damaged,
 }
 
 impl Fact {
@@ -248,6 +251,7 @@ impl Fact {
                     | Fact::FixedMembers
                     | Fact::Released
                     | Fact::Protocol(_)
+                    | Fact::Damaged
             )
     }
 

@@ -11,6 +11,7 @@
 pub(crate) mod checker_state;
 mod commit;
 mod configuration;
+mod damage;
 pub mod departures;
 pub mod entry_content;
 mod gaps;
@@ -192,8 +193,11 @@ impl<K: ListKind> LogChecker<K> {
         if node >= self.nodes.len() {
             return Ok(());
         }
-        if self.nodes[node].incarnation != record.incarnation {
+        if matches!(record.fact, Fact::Damaged) {
+            self.nodes[node].damage.get_or_insert_default();
+        } else if self.nodes[node].incarnation != record.incarnation {
             self.restart_node(node, record.incarnation);
+            self.excuse_losses(node);
         }
         match record.fact {
             Fact::Booted { applied, log_last } => self.check_start(node, record, applied, log_last),
@@ -340,6 +344,9 @@ impl<K: ListKind> LogChecker<K> {
         term: u64,
         vote: Option<NodeId>,
     ) -> CheckResult {
+        if self.nodes[node].damage.is_some() {
+            self.check_vote_after_damage(node, record, term, vote)?;
+        }
         self.advance_term(node, record, term)?;
         let member = &mut self.nodes[node];
         if member.vote != vote && (vote.is_some() || member.vote_reported) {
@@ -633,6 +640,8 @@ pub struct NodeRecord<K: ListKind> {
     votes: slots::Votes<K>,
     /// The last quorums that it reported, with that incarnation.
     quorums: Option<(Quorums, u32)>,
+    /// `None` unless a fault has damaged its disk.
+    damage: Option<damage::Damage>,
 }
 
 impl<K: ListKind> NodeRecord<K> {
@@ -654,6 +663,7 @@ impl<K: ListKind> NodeRecord<K> {
             config_usage: ConfigUsage::default(),
             votes: slots::Votes::default(),
             quorums: None,
+            damage: None,
         }
     }
 

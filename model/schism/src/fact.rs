@@ -25,7 +25,7 @@
 //!
 //! Some kinds are *details*. They do not change the run: crash points do not count them, and the
 //! digest ignores them. The reference model checks [`Fact::Truncated`], [`Fact::Matched`],
-//! [`Fact::ChangeProposed`], [`Fact::FixedMembers`], [`Fact::Released`] and [`Fact::Protocol`] in every run.
+//! [`Fact::ChangeProposed`], [`Fact::FixedMembers`], [`Fact::Released`], [`Fact::Protocol`] and [`Fact::Damaged`] in every run.
 //! The other details are
 //! [`Fact::BecameCandidate`], [`Fact::LeaderAppended`], [`Fact::Sent`], [`Fact::Handled`] and
 //! [`Fact::Custom`]. They are needed only to compare a run with a model of the protocol, so report

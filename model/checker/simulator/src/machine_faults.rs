@@ -16,6 +16,7 @@ use schism_core::schedule::Action;
 use schism_history::id::NodeId;
 use schism_history::seed::Seed;
 use schism_history::time::{Time, micros};
+use schism_reference::fact::Fact;
 use std::time::Duration;
 
 impl<N: Node> Simulator<'_, N> {
@@ -180,6 +181,10 @@ impl<N: Node> Simulator<'_, N> {
             |node: NodeId| self.processes.get(node.index()).is_some_and(|it| it.damaged);
         self.trace.remarks.groups.may_be_damaged(&self.schedule.claim, id, is_damaged)?;
         self.process(id).damaged = true;
+        let record = self.push_fact(id, Fact::Damaged);
+        let groups = self.trace.remarks.groups.all.iter_mut();
+        let own = groups.filter(|group| group.facts.iter().any(|it| it.node == id));
+        own.for_each(|group| group.facts.push(record));
         Ok(())
     }
 

@@ -105,8 +105,8 @@ impl<K: ListKind> LogChecker<K> {
         self.programs[node].accuracy = Some(accuracy);
         if is_replaced {
             (self.programs[node].was_replaced, self.programs[node].granted) = (true, None);
-            let incarnation = self.nodes[node].incarnation;
-            self.nodes[node] = NodeRecord { incarnation, ..NodeRecord::new() };
+            let NodeRecord { incarnation, damage, .. } = self.nodes[node];
+            self.nodes[node] = NodeRecord { incarnation, damage, ..NodeRecord::new() };
         }
         if !self.reports_log(node) {
             self.nodes[node].log.forget();
@@ -133,6 +133,7 @@ impl<K: ListKind> LogChecker<K> {
         }
         let granted = self.programs[node].granted.filter(|vote| vote.incarnation < incarnation);
         if let Some(GrantedVote { term, candidate, time, incarnation }) = granted
+            && member.damage.is_none()
             && (term, true) > (member.highest_term, member.vote.is_some())
         {
             (member.highest_term, member.term_since) = (term, (time, incarnation));

@@ -170,6 +170,7 @@ impl<K: ListKind> LogChecker<K> {
             && NodeSet(acceptors & quorums.voters.0).len() >= quorums.commit
             && self.configs.since(0).all(|config| config.voters == quorums.voters)
             && !self.has_replaced_node()
+            && self.nodes.iter().all(|member| member.damage.is_none())
     }
 
     /// The leader may already use a later set than `node`, so any such set is enough.
@@ -219,7 +220,9 @@ impl<K: ListKind> LogChecker<K> {
     pub(super) fn possible_promisers(&self, epoch: u64) -> u64 {
         let members = self.nodes.iter().enumerate();
         members.fold(0, |set, (node, member)| {
-            let is_lower = (1..epoch).contains(&member.current_term) && self.is_exact(node);
+            let is_lower = (1..epoch).contains(&member.current_term)
+                && self.is_exact(node)
+                && member.damage.is_none();
             set | u64::from(!is_lower).unbounded_shl(node as u32)
         })
     }

@@ -149,6 +149,9 @@ impl<K: ListKind> LogChecker<K> {
             let contradiction = Contradiction::Term { term: member.highest_term, time, restarted };
             self.skipped.refuse(clause, record, contradiction)?;
         }
+        if let Some(contradiction) = self.lost_promise(node, epoch) {
+            self.skipped.refuse(clause, record, contradiction)?;
+        }
         let mut newer = None;
         if let Some(vote) = member.votes.slots.get(slot as usize - 1) {
             newer = self.entries.entry(vote.id).map(|entry| (clause, slot, entry, vote.time));

@@ -1,5 +1,6 @@
 //! Tests for each clause the shortest run that breaks it, and a similar one that does not.
 
+mod damage;
 mod random_runs;
 mod slots;
 mod small_raft;

@@ -116,6 +116,7 @@ impl<K: ListKind> LogChecker<K> {
             self.term_of(member.log.id_at(index)).hash(hasher);
         }
         member.config_usage.hash_into(hasher);
+        member.damage.iter().for_each(|damage| damage.hash(hasher));
         let votes = &member.votes;
         (
             votes.is_recovering,

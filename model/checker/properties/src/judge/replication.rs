@@ -364,6 +364,9 @@ impl<S: Spec> RefusalExplainer<'_, S> {
             (Clause::CommitNeedsQuorum, Fact::Committed { index }) => {
                 format!("index {index} committed without a quorum")
             }
+            (Clause::DurableEntriesStay, Fact::Term { vote: Some(_), .. }) => {
+                format!("{node} voted as if it had never stored a committed entry")
+            }
             (Clause::DurableEntriesStay, _) => format!("{node} lost a committed entry"),
             (Clause::CommitNeverGoesBack, _) => format!("{node}'s commit index went back"),
             (Clause::OnlyCommittedIsApplied, _) => format!("{node} applied too early: {about}"),
@@ -651,6 +654,11 @@ impl<S: Spec> RefusalExplainer<'_, S> {
                          {has}."
                 )
             }
+            (Fact::Term { term, vote: Some(candidate) }, _) => format!(
+                "{reporter} had stored {lost}, and restarted with a damaged disk. It voted for \
+                 {0} in term {term} at {now}, though {0} lacks that entry.",
+                self.names.node(candidate)
+            ),
             (Fact::Truncated { .. }, _) => {
                 format!(
                     "{reporter} removed all entries after index {last} at {now}, including {lost}."

@@ -101,6 +101,7 @@ pub(crate) fn describe_fact(
         Fact::Quorums(it) => format!("{} elect, {} commit", it.elect, it.commit),
         Fact::Owns { token: Some(token), .. } => format!("owns token {token}"),
         Fact::Owns { .. } => "owns the lease".to_owned(),
+        Fact::Damaged => "has a damaged disk".to_owned(),
         Fact::Released => "owns nothing".to_owned(),
         Fact::Protocol(protocol) => format!("follows {protocol}"),
         Fact::Custom { name, values } => format!("{name} {}", values[0]),

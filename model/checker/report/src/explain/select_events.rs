@@ -334,6 +334,7 @@ fn add_facts<N: Node>(
             | Fact::Recovering { .. }
             | Fact::Quorums(_)
             | Fact::Released
+            | Fact::Damaged
             | Fact::Protocol(_)
             | Fact::Program { .. }
             | Fact::Elected { .. }

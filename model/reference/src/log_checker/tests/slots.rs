@@ -5,13 +5,13 @@ use crate::fact::{Accuracy, Config, Entry, Fact, FactRecord, NodeSet, Quorums};
 use crate::{Clause, FastLogChecker, NodeId, Protocol, Time};
 use Fact::{Applied, Booted, Committed, Elected, Recovering, Released, Truncated};
 
-const START: Fact = Recovering { after: 0 };
+pub(super) const START: Fact = Recovering { after: 0 };
 
-const fn promised(epoch: u64) -> Fact {
+pub(super) const fn promised(epoch: u64) -> Fact {
     Fact::Promised { epoch }
 }
 
-const fn accepted(slot: u64, epoch: u64, value: u64) -> Fact {
+pub(super) const fn accepted(slot: u64, epoch: u64, value: u64) -> Fact {
     Fact::Accepted { slot, epoch, value }
 }
 
@@ -33,7 +33,7 @@ fn configured(index: u64, voters: u64) -> Fact {
 
 /// The clause that the last fact breaks. The facts are 1 ms apart, and each `Recovering` or `Booted` is a new start.
 #[track_caller]
-fn broken(protocol: Protocol, parts: &[&[(NodeId, Fact)]]) -> Option<Clause> {
+pub(super) fn broken(protocol: Protocol, parts: &[&[(NodeId, Fact)]]) -> Option<Clause> {
     let (facts, mut starts) = (parts.concat(), [0_u32; 3]);
     let mut checker = FastLogChecker::new(3).with_protocol(Some(protocol));
     for (order, &(node, fact)) in (1..).zip(&facts) {
@@ -60,7 +60,7 @@ const UP: &[(NodeId, Fact)] = &[
 ];
 
 #[track_caller]
-fn paxos(facts: &[(NodeId, Fact)]) -> Option<Clause> {
+pub(super) fn paxos(facts: &[(NodeId, Fact)]) -> Option<Clause> {
     broken(Protocol::Paxos, &[UP, facts])
 }
 
@@ -159,7 +159,7 @@ fn quorums_intersect_within_a_node_between_nodes_and_across_a_change() {
     assert_eq!(sizes(&[(N1, flexible), (N1, between), (N1, even), (N2, flexible)]), None);
 }
 
-const BOOT: Fact = Booted { applied: 0, log_last: 0 };
+pub(super) const BOOT: Fact = Booted { applied: 0, log_last: 0 };
 /// n1 leads, and only it has an entry.
 const LOGS: &[(NodeId, Fact)] = &[
     (N1, BOOT),
