@@ -42,6 +42,7 @@ use schism_recording::trace::StepRecord;
 use script::Script;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::ops::Range;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -61,6 +62,8 @@ pub struct ObservedRun {
     /// The end of its fault phase, and the number of its events.
     pub ended: Time,
     pub events: u64,
+    /// The report and the end of the lease that ends last.
+    pub lease: Option<Range<Time>>,
 }
 
 impl ObservedRun {
@@ -250,7 +253,7 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
     /// Lists the pairs on one node or link. A fault at rest is also followed by the faults of the other classes.
     fn list_pairs(&mut self) -> Vec<(usize, Member)> {
         let (cluster, mut seconds, mut pairs) = (&self.cluster, Vec::new(), Vec::new());
-        let mut ranges: Vec<(Target, std::ops::Range<usize>)> = Vec::new();
+        let mut ranges: Vec<(Target, Range<usize>)> = Vec::new();
         for (first, single) in self.singles.iter().enumerate().filter(|(_, it)| it.can_be_in_pair())
         {
             let mut nodes = vec![single.victim.clone()];

@@ -3,11 +3,11 @@
 //! Most base runs begin with the same write, so that there is data to lose. One of them then stays idle, and each of
 //! the others has one kind of request, test command or action at one class of nodes. Others have many
 //! writes, to show the *upkeep* of files, such as checkpoints, with each value of each setting. One has the first write
-//! of the cluster's life.
+//! of the cluster's life, and one a write after a lease has run out.
 
 use super::cluster::{Cluster, node_of};
 use super::injections::{Injection, actions_at};
-use super::lengths::Lengths;
+use super::lengths::{Lengths, WATCHED_TIME_MAX};
 use super::workload::{Sampler, Work, Workload, kind_of};
 use super::{ObservedRun, Survey};
 use crate::generate::whole_system::step_at_start;
@@ -185,6 +185,8 @@ struct Surveyor<'a, Op> {
     known: BTreeSet<(String, u64, u32, bool)>,
     /// The points that come after all others.
     last_points: Vec<Point>,
+    /// The end of the last lease of the idle run.
+    lease_end: Option<Time>,
 }
 
 /// Makes the base runs, and completes the description of the cluster with what they show.
@@ -228,6 +230,7 @@ pub(super) fn make_base_runs<Op: Clone + PartialEq + Display>(
         background,
         known,
         last_points: Vec::new(),
+        lease_end: None,
     };
     let start_run = surveyor.start_cluster();
     let idle_run = surveyor.tour();
@@ -236,6 +239,7 @@ pub(super) fn make_base_runs<Op: Clone + PartialEq + Display>(
     surveyor.run_each_command();
     surveyor.perform_each_action();
     surveyor.runs.points.extend(idle_points);
+    surveyor.write_after_lease();
     surveyor.add_start(start_run);
     surveyor.send_many_writes(None);
     surveyor.send_first_write();
@@ -353,6 +357,8 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
         let server = self.cluster.main_server();
         self.runs.bases.push(Base { header: None, steps, workload, server });
         let Some(run) = run else { return Vec::new() };
+        run.lease.iter().for_each(|lease| self.cluster.lengths.outlast_lease(lease));
+        self.lease_end = run.lease.as_ref().map(|lease| lease.end);
         let at_rest = run.last_answer.max(self.start) + self.cluster.lengths.rest;
         let mut counts = BTreeMap::new();
         let mut points = points_of(self.cluster, 0, (&run.points, at_rest), |_, _| true);
@@ -477,6 +483,19 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
         }
     }
 
+    /// Lets a node acquire a lease, if the other base runs have all used the first one.
+    fn write_after_lease(&mut self) {
+        let is_seen = self.runs.points.iter().any(|it| it.seen.effect == PointEffect::Ownership);
+        let end = self.lease_end.filter(|end| !is_seen && *end <= self.start + WATCHED_TIME_MAX);
+        let mut base = self.runs.bases[0].clone();
+        let (Some(end), Some(work)) = (end, base.workload.unrelated.pop()) else { return };
+        let time = end.max(self.start) + self.cluster.lengths.rest;
+        let when = When::At(Time(time.0.next_multiple_of(1_000)));
+        base.steps.push(step_of(when, &work, (0, base.server.clone())));
+        let run = self.observe(&base.steps, self.cluster.lengths.recovery);
+        self.add(base, "lease", run);
+    }
+
     /// The steps of the longest base.
     fn many_writes(&self) -> Option<Base<Op>> {
         let first = match self.first.as_ref()? {
@@ -596,6 +615,7 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
         else {
             return;
         };
+        run.lease.iter().for_each(|lease| self.cluster.lengths.outlast_lease(lease));
         // The kind of a program's message says too little to tell it from a heartbeat.
         let (has_kernel, mut later) = (self.cluster.has_kernel, BTreeSet::new());
         let is_caused = |kind, seen: &InjectionPoint| {

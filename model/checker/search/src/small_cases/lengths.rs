@@ -4,7 +4,8 @@ use crate::generate::endings::Pace;
 use crate::generate::episodes::Scales;
 use crate::generate::timeouts::Timeouts;
 use schism_core::schedule::Timing;
-use schism_history::time::micros;
+use schism_history::time::{Time, micros};
+use std::ops::Range;
 use std::time::Duration;
 
 /// A quiet system gets longer faults than its measured timeouts demand, because some timeouts have no visible effect.
@@ -21,7 +22,7 @@ const BACKGROUND_WORK: Duration = Duration::from_millis(1_200);
 const PATIENCE: Duration = Duration::from_secs(70);
 /// A quiet program is watched for its periodic work for this number of its idle events, and at most this time.
 const WATCHED_EVENTS: u32 = 2_000;
-const WATCHED_TIME_MAX: Duration = Duration::from_secs(75);
+pub(super) const WATCHED_TIME_MAX: Duration = Duration::from_secs(75);
 
 /// How long a fault lasts.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -112,6 +113,14 @@ impl Lengths {
     /// Lets endings wait for work that an idle run has done this long after its write.
     pub(super) fn await_work(&mut self, delay: Duration) {
         self.background = self.background.max(round_up(delay * 5 / 4));
+    }
+
+    /// Lets the longest faults outlast a lease, unless that is too costly.
+    pub(super) fn outlast_lease(&mut self, lease: &Range<Time>) {
+        let length = lease.end.since(lease.start);
+        if length <= WATCHED_TIME_MAX {
+            self.longest = self.longest.max(round_up(length * 3 / 2));
+        }
     }
 
     pub(super) const fn pace(&self) -> Pace {

@@ -15,6 +15,7 @@ use schism_history::history::Outcome;
 use schism_history::time::Time;
 use schism_recording::behaviour::{Account, Topic};
 use schism_recording::trace::{Recording, Trace};
+use schism_reference::Fact;
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::case::Case;
 use schism_search::corpus;
@@ -139,8 +140,14 @@ fn observe(engine: &Engine, schedule: &Schedule<AnyOp>, events_max: Option<u64>)
     let requests = trace.history.operations.iter().filter(|it| it.step.is_some());
     let last_step = trace.steps.iter().filter_map(|step| Some(step.ran_at?.time)).max();
     let last_answer = requests.map(|it| it.completed.time).chain(last_step).max();
+    let groups = trace.remarks.groups.all.iter().flat_map(|group| &group.facts);
+    let leases = trace.facts.iter().chain(groups).filter_map(|it| match it.fact {
+        Fact::Owns { until, .. } => Some(it.time..until?),
+        _ => None,
+    });
     ObservedRun {
         acknowledged,
+        lease: leases.max_by_key(|lease| lease.end),
         last_answer: last_answer.unwrap_or_default(),
         ended: trace.ended.time,
         events: trace.counts.events,
