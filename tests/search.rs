@@ -5,6 +5,7 @@ mod aborts;
 mod canaries;
 mod determinism;
 mod generated_cases;
+mod leases;
 mod matrix;
 mod power;
 mod scenarios;
