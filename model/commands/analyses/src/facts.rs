@@ -159,7 +159,7 @@ impl Names for FactFile {
 
     fn time(&self, time: Time) -> String {
         match line_of_time(time) {
-            line if line > self.times.len() as u64 => "after the last line".to_owned(),
+            line if line > self.last_line => "after the last line".to_owned(),
             line => format!("line {line}"),
         }
     }

@@ -244,6 +244,7 @@ pub(super) struct FactFile {
     /// The facts of each replication group. The `order` of a record is its line.
     pub logs: BTreeMap<Option<&'static str>, Vec<FactRecord>>,
     pub facts: u64,
+    pub last_line: u64,
     pub order: Order,
     /// Why the file is not the complete record of a run.
     pub damage: Option<String>,
@@ -309,6 +310,7 @@ impl FactFile {
             has_one_clock,
             file: FactFile {
                 names: survey.names,
+                last_line: survey.last_line,
                 order,
                 damage: is_too_long.then_some(too_long).or(damage),
                 has_lives: !survey.lacks_life,
