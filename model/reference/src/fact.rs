@@ -286,11 +286,11 @@ pub struct FactRecord {
 }
 
 impl FactRecord {
-    /// Moves it to the time 0 of a new clock, on which the end of a lease is unknown.
-    pub const fn restart_time(&mut self) {
+    /// Moves it to the time 0 of a new clock, which begins at the time `passed` of the old one.
+    pub const fn restart_time(&mut self, passed: Time) {
         self.time = Time::ZERO;
-        if let Fact::Owns { until, .. } = &mut self.fact {
-            *until = None;
+        if let Fact::Owns { until: Some(until), .. } = &mut self.fact {
+            until.0 = until.0.saturating_sub(passed.0);
         }
     }
 }

@@ -222,9 +222,9 @@ impl<N: Node> Trace<N> {
     }
 
     /// Takes over the groups of the setup. Their reports so far get the time 0.
-    pub fn continue_groups(&mut self, mut groups: Groups) {
+    pub fn continue_groups(&mut self, mut groups: Groups, passed: Time) {
         for group in &mut groups.all {
-            group.facts.iter_mut().for_each(FactRecord::restart_time);
+            group.facts.iter_mut().for_each(|record| record.restart_time(passed));
             for (at, _, role) in &mut group.roles {
                 at.time = Time::ZERO;
                 self.record_group_role(group.name, *role);

@@ -295,15 +295,15 @@ impl<N: Node> Simulator<'_, N> {
         (self.mode.sabotage, self.recorders.points) = (sabotage, points);
         self.loops.events_max = events_max;
         if self.end.is_none() {
-            self.restart_time();
-            self.restart_record();
+            let passed = std::mem::replace(&mut self.now, Time::ZERO);
+            self.restart_time(passed);
+            self.restart_record(passed);
         }
         self.plan = StepPlan::new(self.schedule, true);
     }
 
     /// Makes this moment the time 0, and forgets the requests of the set-up.
-    fn restart_time(&mut self) {
-        let passed = std::mem::replace(&mut self.now, Time::ZERO);
+    fn restart_time(&mut self, passed: Time) {
         for process in &mut self.processes {
             process.clock.jump(passed.0);
             process.supervisor.restart_time(passed);
@@ -322,7 +322,7 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     /// Begins a new record with the state of the nodes. Their facts and gauges stay, at the time 0.
-    fn restart_record(&mut self) {
+    fn restart_record(&mut self, passed: Time) {
         let recording = self.trace.recording;
         let old = std::mem::replace(&mut self.trace, Trace::new(recording));
         self.trace.remarks.link_latency = old.remarks.link_latency;
@@ -334,10 +334,10 @@ impl<N: Node> Simulator<'_, N> {
         self.trace.gauges.records.iter_mut().for_each(|record| record.at.time = Time::ZERO);
         self.trace.facts = old.facts;
         self.trace.facts.retain(|record| !matches!(record.fact, Fact::Acked { .. }));
-        self.trace.facts.iter_mut().for_each(FactRecord::restart_time);
+        self.trace.facts.iter_mut().for_each(|record| record.restart_time(passed));
         self.trace.remarks.fact_lines = old.remarks.fact_lines;
         self.trace.remarks.fact_lines.iter_mut().for_each(|line| line.time = Time::ZERO);
-        self.trace.continue_groups(old.remarks.groups);
+        self.trace.continue_groups(old.remarks.groups, passed);
         self.trace.remarks.doubts = old.remarks.doubts;
         self.trace.remarks.warnings = old.remarks.warnings;
         self.trace.remarks.warnings.iter_mut().for_each(|it| it.at = Some(Time::ZERO));
