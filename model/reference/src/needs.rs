@@ -242,7 +242,7 @@ impl Needs {
         let rule = protocol.commit_rule();
         let applies = match clause {
             Clause::NoOldToken if self.1.is_none() => self.0 & OWNS != 0,
-            Clause::PromiseIsKept => protocol != Protocol::Lease,
+            Clause::PromiseIsKept | Clause::OneValueInAnEpoch => protocol != Protocol::Lease,
             Clause::ChosenValueStays => {
                 is_by_slot || !protocol.has_clause(Clause::LeaderIsComplete)
             }

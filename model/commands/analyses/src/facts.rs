@@ -282,12 +282,14 @@ impl RecordedLog<'_> {
             let positions = self.merge_nodes();
             self.log().judge(|log| {
                 let mut checker = log.new_checker(self.nodes()).without(self.skipped);
-                let mut highest_token = None;
+                let mut highest = (None, NodeId(0));
                 positions.iter().map(|at| self.facts[*at]).try_for_each(|mut record| {
-                    // The pairs have compared all tokens, and an old one is slow to insert.
-                    if let Fact::Owns { token, .. } = &mut record.fact {
-                        highest_token = highest_token.max(*token);
-                        token.take_if(|token| Some(*token) < highest_token);
+                    // The pairs have compared all tokens, and an old one is slow to insert. It shows more only with a
+                    // lease that still lasts after another node got a later one.
+                    if let Fact::Owns { token, until } = &mut record.fact {
+                        highest = highest.max((*token, record.node));
+                        let is_harmless = *until <= Some(record.time) || highest.1 == record.node;
+                        token.take_if(|token| Some(*token) < highest.0 && is_harmless);
                     }
                     checker.check_fact(&record)
                 })

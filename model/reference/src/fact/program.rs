@@ -115,7 +115,7 @@ impl ReportedFact {
         ("protocol", &["name"], &["group"]),
         ("recovering", &[], &["after", "group"]),
         ("promised", &["epoch"], &["group", "resource"]),
-        ("accepted", &["slot", "epoch", "value"], &["group", "resource"]),
+        ("accepted", &["slot", "epoch"], &["value", "group", "resource"]),
         ("chosen", &["slot", "value"], &["group"]),
         ("quorums", &["voters"], &["elect", "commit", "group"]),
         ("owns", &[], &["token", "until_us", "group", "resource"]),

@@ -104,8 +104,8 @@ impl<K: ListKind> LogChecker<K> {
         entry: Entry,
     ) -> CheckResult {
         self.use_slots();
-        let is_repeated =
-            self.entries.find(slot, entry.term).is_some_and(|id| self.holds(node, id));
+        let is_held = |id| self.holds(node, id) && self.has_value(id, entry.digest);
+        let is_repeated = self.entries.find(slot, entry.term).is_some_and(is_held);
         if !is_repeated && !self.nodes[node].votes.is_recovering {
             self.check_promise(node, record, slot, entry.term)?;
         }
@@ -132,6 +132,11 @@ impl<K: ListKind> LogChecker<K> {
         self.entries.get(id).holders.unbounded_shr(node as u32) & 1 == 1
     }
 
+    /// Whether epochs are fencing tokens. Each store then numbers its own writes.
+    fn is_fenced(&self) -> bool {
+        self.protocol.map_or(self.owners.has_tokens(), |it| it == Protocol::Lease)
+    }
+
     /// A vote in an epoch is a promise for its own slot. A fencing token is one for all slots.
     fn check_promise(
         &self,
@@ -156,7 +161,7 @@ impl<K: ListKind> LogChecker<K> {
         if let Some(vote) = member.votes.slots.get(slot as usize - 1) {
             newer = self.entries.entry(vote.id).map(|entry| (clause, slot, entry, vote.time));
         }
-        if is_lease || self.protocol.is_none() && self.owners.has_tokens() {
+        if self.is_fenced() {
             let newest = member.votes.newest;
             newer = newest.map(|it| (Clause::NoOldToken, it.slot, it.entry, it.time));
         }
@@ -179,7 +184,8 @@ impl<K: ListKind> LogChecker<K> {
         entry: Entry,
     ) -> Result<EntryId, Box<crate::Refusal>> {
         let found = self.entries.find(slot, entry.term);
-        if let Some(id) = found.filter(|id| !self.has_value(*id, entry.digest)) {
+        if let Some(id) = found.filter(|id| !self.has_value(*id, entry.digest) && !self.is_fenced())
+        {
             self.skipped.refuse(Clause::OneValueInAnEpoch, record, self.acceptance(slot, id))?;
         }
         self.check_against_choice(record, slot, entry)?;

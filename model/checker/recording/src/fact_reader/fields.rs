@@ -138,8 +138,8 @@ impl<'a> Fields<'a> {
         };
         // A no-op is often `null`.
         let value = match self.get("value") {
-            Some(Field::Null) | None => Seed(0).fork_by_hash("null").0,
-            Some(_) => self.digest("value"),
+            Some(Field::Null) => Seed(0).fork_by_hash("null").0,
+            _ => self.digest("value"),
         };
         Ok(Some(match name {
             "protocol" => Fact::Protocol(self.text("name")?.parse()?),

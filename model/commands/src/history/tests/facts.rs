@@ -88,6 +88,15 @@ fn a_contradiction_that_depends_on_the_order_needs_evidence_of_it() {
         a exact time_us=1; b exact time_us=1; a owns until_us=9000 time_us=2; b owns until_us=20000 time_us=3000
         | --line-order | 1 | b became the owner until after the last line at line 4
 
+        a exact time_us=1; b exact time_us=1; a owns token=5 until_us=9000 time_us=2; b owns token=3 until_us=90000 time_us=50000
+        | --line-order | 1 | b relies on a lease that a later one has replaced
+
+        s accepted slot=1 epoch=2; s accepted slot=2 epoch=1 | --line-order --protocol lease | 1 | with an old token
+
+        s accepted slot=1 epoch=2 value=1; t accepted slot=1 epoch=2 value=2 | --protocol lease | 0 | an old token
+
+        s accepted slot=1 epoch=2 value=1; t accepted slot=1 epoch=2 value=2 | | 1 | two values for slot 1
+
         a exact time_us=1; b exact time_us=1; a owns until_us=9000 time_us=2; b owns until_us=20000 time_us=9000
         | --line-order | 0 | Checked: one owner at a time.
         "#,

@@ -247,4 +247,8 @@ fn a_store_rejects_old_tokens() {
     assert_eq!(lease(&[(N1, accepted(1, 2, 5)), (N1, accepted(2, 1, 6))]), clause);
     assert_eq!(lease(&[(N1, promised(2)), (N1, accepted(1, 1, 6))]), clause);
     assert_eq!(lease(&[(N1, accepted(1, 1, 5)), (N1, accepted(2, 2, 6))]), None);
+    // Each store numbers its own writes, and may begin anew.
+    assert_eq!(lease(&[(N1, accepted(1, 1, 5)), (N2, accepted(1, 1, 6))]), None);
+    let old = [(N1, accepted(1, 1, 5)), (N1, accepted(2, 2, 6)), (N1, accepted(1, 1, 7))];
+    assert_eq!(lease(&old), clause);
 }

@@ -64,7 +64,13 @@ impl<'a> Log<'a> {
             return Some(finding);
         }
         let mut latest: Option<Finding<'a>> = None;
+        let has_owners = self.facts.iter().any(|it| matches!(it.fact, Fact::Owns { .. }));
         for &protocol in Protocol::ALL {
+            // Without owners, no write is fenced, so a slot has one value in an epoch.
+            let is_of_slot = finding.refusal.clause == Clause::OneValueInAnEpoch;
+            if protocol == Protocol::Lease && is_of_slot && !has_owners {
+                continue;
+            }
             let log = Log { protocol: Some(protocol), ..self };
             match run(log) {
                 Ok(()) => finding.allowing.push(protocol),
