@@ -163,7 +163,8 @@ impl<K: ListKind> LogChecker<K> {
     ) -> CheckResult {
         let NodeRecord { applied, commit, .. } = self.nodes[node];
         let is_gapless = self.is_gapless(node);
-        match applied.filter(|_| is_gapless) {
+        // Only `Booted` could explain a jump ahead, but nothing explains one back.
+        match applied.filter(|_| is_gapless || self.is_by_slot && self.is_exact(node)) {
             Some(before) if index <= before => {
                 self.skipped.refuse(
                     Clause::AppliedInOrder,
@@ -171,7 +172,7 @@ impl<K: ListKind> LogChecker<K> {
                     Contradiction::Index(before),
                 )?;
             }
-            Some(before) if index > before + 1 => {
+            Some(before) if index > before + 1 && is_gapless => {
                 self.check_gap(Clause::AppliedInOrder, record, before + 1..index)?;
             }
             _ => {}

@@ -97,6 +97,8 @@ fn a_contradiction_that_depends_on_the_order_needs_evidence_of_it() {
 
         s accepted slot=1 epoch=2 value=1; t accepted slot=1 epoch=2 value=2 | | 1 | two values for slot 1
 
+        a exact; a applied index=2; a applied index=1 | --line-order --protocol paxos | 1 | a applied out of order
+
         a exact time_us=1; b exact time_us=1; a owns until_us=9000 time_us=2; b owns until_us=20000 time_us=9000
         | --line-order | 0 | Checked: one owner at a time.
         "#,
