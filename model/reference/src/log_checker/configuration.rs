@@ -248,10 +248,17 @@ impl<K: ListKind> LogChecker<K> {
         // log but never applied, and is replaced by this one. Protocols other than Raft finish with
         // the old voters before they use the new ones, so those may be any nodes.
         let before = self.nodes[node].config_usage.current;
+        // A node that lags may get several changes at once, and use only the last.
+        let has_missed_step = |before: u64| {
+            self.configs
+                .between(before + 1, index - 1)
+                .any(|it| quorums_overlap(&it.config, &config))
+        };
         if let Some((before, old)) = before.filter(|(before, _)| *before < index && is_gapless)
             && self.protocol.is_none_or(|it| it == Protocol::Raft)
             && self.commit_rule() == CommitRule::Majority
             && !quorums_overlap(&old, &config)
+            && !has_missed_step(before)
         {
             let contradiction =
                 Contradiction::Configuration { index: before, config: old, first: None };

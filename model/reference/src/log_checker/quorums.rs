@@ -55,7 +55,11 @@ impl<K: ListKind> LogChecker<K> {
         let previous = self.nodes[node].quorums.replace((new, record.incarnation));
         self.quorums.has_changed |= previous.is_some_and(|(old, _)| old != new);
         let is_same_life = |(_, incarnation): &(Quorums, u32)| *incarnation == record.incarnation;
-        let own = previous.filter(is_same_life).map(|(old, _)| old);
+        // The voters of a configuration decide only the slots after it.
+        let configured = self.nodes[node].config_usage.current.map(|(_, config)| config.voters);
+        let is_replaced =
+            |old: &Quorums| old.voters != new.voters && configured == Some(new.voters);
+        let own = previous.filter(is_same_life).map(|(old, _)| old).filter(|old| !is_replaced(old));
         let is_initial = !self.quorums.has_changed && self.are_all_exact();
         let others = self.quorums.all.iter().filter(|it| is_initial && it.0.voters == new.voters);
         let others = others.map(|&(quorums, node, time)| (quorums, Some((node, time))));

@@ -99,6 +99,12 @@ fn a_contradiction_that_depends_on_the_order_needs_evidence_of_it() {
 
         a exact; a applied index=2; a applied index=1 | --line-order --protocol paxos | 1 | a applied out of order
 
+        a exact; a quorums voters="a,b,c"; a quorums voters="a,d,e"; b exact; c exact; d exact; e exact
+        | --line-order --protocol paxos | 1 | no configuration limits the new voters to later slots
+
+        a exact; a quorums voters="a,b,c"; a configured index=4 voters="a,d,e"; a quorums voters="a,d,e"; b exact; c exact;
+        d exact; e exact | --line-order --protocol paxos | 0 | quorums intersect
+
         a exact time_us=1; b exact time_us=1; a owns until_us=9000 time_us=2; b owns until_us=20000 time_us=9000
         | --line-order | 0 | Checked: one owner at a time.
         "#,

@@ -252,3 +252,13 @@ fn a_store_rejects_old_tokens() {
     let old = [(N1, accepted(1, 1, 5)), (N1, accepted(2, 2, 6)), (N1, accepted(1, 1, 7))];
     assert_eq!(lease(&old), clause);
 }
+
+#[test]
+fn a_follower_may_miss_a_change_that_its_leader_has_made() {
+    let start = Booted { applied: 0, log_last: 0 };
+    let first = [(N1, start), (N2, start), (N1, configured(0, 0b001)), (N2, configured(0, 0b001))];
+    let steps = [(N1, configured(1, 0b011)), (N1, configured(2, 0b111))];
+    let jump = [(N2, configured(2, 0b111))];
+    assert_eq!(broken(Protocol::Raft, &[&first, &steps, &jump]), None);
+    assert_eq!(broken(Protocol::Raft, &[&first, &jump]), Some(Clause::QuorumsIntersect));
+}

@@ -75,8 +75,12 @@ impl<S: Spec> RefusalExplainer<'_, S> {
                     };
                     let other = (quorums != new)
                         .then(|| format!("{other} {}", self.describe_quorums(quorums)));
+                    let condition = match quorums.voters == new.voters {
+                        true => "",
+                        false => ", since no configuration limits the new voters to later slots",
+                    };
                     format!(
-                        "{reporter} reported at {now} that {}{}. A new leader can then miss a chosen value.",
+                        "{reporter} reported at {now} that {}{}. A new leader can then miss a chosen value{condition}.",
                         self.describe_quorums(new),
                         other.unwrap_or_default()
                     )
