@@ -20,6 +20,7 @@ use schism_core::node::Role;
 use schism_history::history::History;
 use schism_history::id::{NodeId, RequestId};
 use schism_history::spec::Spec;
+use schism_reference::Protocol;
 use schism_reference::fact::{
     Accuracy, Config, Definition, Entry, Fact, Field, MemberFact, NodeSet, Quorums, ReportedFact,
     is_key,
@@ -46,6 +47,7 @@ pub struct FactReader {
     groups: BTreeMap<String, &'static str>,
     /// The group of the line that is being read.
     group: GroupName,
+    protocols: BTreeMap<GroupName, Protocol>,
     unknown_names: BTreeSet<String>,
     own_facts: BTreeSet<&'static str>,
     /// The names of the reference model's facts that lines have had.
@@ -114,6 +116,14 @@ struct Life {
     candidacy: Option<u64>,
 }
 
+impl Life {
+    /// The term of an election that names none. In a log, the line of the current term may be missing.
+    fn term_of_election(&self) -> Option<u64> {
+        let reports_terms = self.last_term.is_some() && self.announced > Some(Accuracy::Logged);
+        self.candidacy.or(reports_terms.then_some(self.term))
+    }
+}
+
 /// The leader of a node, by its own facts.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct Leadership {
@@ -169,6 +179,7 @@ impl FactReader {
             own_names: BTreeMap::new(),
             groups: BTreeMap::new(),
             group: None,
+            protocols: BTreeMap::new(),
             unknown_names: BTreeSet::new(),
             own_facts: BTreeSet::new(),
             known_facts: BTreeSet::new(),
@@ -406,7 +417,7 @@ impl FactReader {
                 Some(Fact::Booted { applied, log_last })
             }
             "candidate" | "term" | "elected" | "follows" => {
-                self.translate_role(id, &line.name, fields, record.remarks)?
+                self.translate_role(id, line, record.remarks)?
             }
             "granted" => {
                 let term = fields.number("term")?;
@@ -456,6 +467,13 @@ impl FactReader {
                     Fact::Member(MemberFact::Believes { of, generation, standing, incarnation })
                 })
             }
+            "protocol" => {
+                let own: Protocol = fields.text("name")?.parse()?;
+                match *self.protocols.entry(self.group).or_insert(own) {
+                    first if first == own => Some(Fact::Protocol(own)),
+                    first => return Err(format!("an earlier line has declared `{first}`")),
+                }
+            }
             name => fields.slot_fact(name)?.or(fields.member_fact(name)?.map(Fact::Member)),
         })
     }
@@ -480,16 +498,16 @@ impl FactReader {
     fn translate_role(
         &mut self,
         id: NodeId,
-        name: &str,
-        fields: Fields<'_>,
+        line: &ReportedFact,
         remarks: &mut Remarks,
     ) -> Result<Option<Fact>, String> {
+        let (name, fields) = (&*line.name, Fields(&line.fields));
+        let life = &self.replica(id).life;
         let term = match name {
             "candidate" | "term" => Some(fields.number("term")?),
+            "elected" => fields.optional("term", Fields::number)?.or(life.term_of_election()),
             _ => fields.optional("term", Fields::number)?,
         };
-        let life = &self.replica(id).life;
-        let term = term.or(life.candidacy.filter(|_| name == "elected"));
         let is_newer = term.is_some_and(|term| term > life.term);
         let is_stale = term.is_some_and(|term| term < life.term);
         let old = life.leadership.unwrap_or_default();
@@ -716,11 +734,22 @@ impl FactReader {
         let found = self.node(reporter, name, remarks);
         if found.is_none() {
             self.replica(reporter).life.has_gap = true;
-            let name = shorten(name);
-            let sentence = format!("facts that name `{name}` while no node has that name");
-            self.leave_out(&format!("use of {name}"), sentence, remarks);
+            self.leave_out_name(name, remarks);
         }
         found
+    }
+
+    fn leave_out_name(&mut self, name: &str, remarks: &mut Remarks) {
+        let name = shorten(name);
+        let sentence = format!("facts that name `{name}` while no node has that name");
+        self.leave_out(&format!("use of {name}"), sentence, remarks);
+    }
+
+    /// Notes each name that no node has given itself. Call it after the last line.
+    pub fn leave_out_unknown_names(&mut self, remarks: &mut Remarks) {
+        for name in std::mem::take(&mut self.unknown_names) {
+            self.leave_out_name(&name, remarks);
+        }
     }
 }
 

@@ -144,6 +144,8 @@ fn describe_scope(file: &FactFile, rules: &[&str]) -> Vec<String> {
         let names = Vec::from_iter(file.ignored.iter().map(String::as_str)).join("`, `");
         parts.push(format!("the facts `{names}`, whose names or fields fit no rule"));
     }
+    let of_leases = "the ends of leases, which need a `time_us` in each line that never goes back";
+    parts.extend(file.lacks_clock.then(|| of_leases.to_owned()));
     parts.extend(file.remarks.account.entries().filter_map(|(.., entry)| entry.note.clone()));
     // A node whose name has two spellings counts twice.
     let nodes =

@@ -142,7 +142,6 @@ impl<'a> Fields<'a> {
             _ => self.digest("value"),
         };
         Ok(Some(match name {
-            "protocol" => Fact::Protocol(self.text("name")?.parse()?),
             "recovering" => Fact::Recovering { after: optional("after")?.unwrap_or(0) },
             "promised" => Fact::Promised { epoch: self.number("epoch")? },
             "accepted" => Fact::Accepted { slot: slot()?, epoch: self.number("epoch")?, value },

@@ -254,6 +254,8 @@ pub(super) struct FactFile {
     pub has_lives: bool,
     /// The `time_us` of each line, if all have one and those of no node go back.
     pub times: Vec<u64>,
+    /// Whether leases have ends that cannot be compared.
+    pub lacks_clock: bool,
     /// The names of the facts that no rule is about.
     pub ignored: BTreeSet<String>,
     pub remarks: Remarks,
@@ -325,6 +327,7 @@ impl FactFile {
             translator.reader.read_line(NodeId::from_index(*node), Ok(fact), record);
         }
         visit_lines(input, survey.last_line, &mut |at, text| translator.add_line(at, text))?;
+        translator.reader.leave_out_unknown_names(&mut translator.file.remarks);
         Ok(translator.file)
     }
 }
@@ -336,9 +339,14 @@ impl Translator {
         let node = NodeId::from_index(index.expect("the first pass has found each node"));
         self.file.facts += 1;
         self.follow_life(node, &line);
-        // A candidate lends its term to the next `elected`, which may be that of another election.
-        let may_mislead = self.file.order == Order::Unproven && line.fact.name == "candidate";
-        if may_mislead || line.fact.name == "exact" && !self.may_be_exact {
+        // The line before it may be that of another term.
+        let has_term =
+            line.fact.fields.iter().any(|(key, it)| is_key(key, "term") && *it != Field::Null);
+        if self.file.order == Order::Unproven && line.fact.name == "elected" && !has_term {
+            self.file.ignored.insert(line.fact.name.clone());
+            return Ok(());
+        }
+        if line.fact.name == "exact" && !self.may_be_exact {
             return Ok(());
         }
         let mut record =
@@ -351,7 +359,10 @@ impl Translator {
         });
         for (group, mut fact) in reading.facts.into_iter().map(|it| (None, it)).chain(in_groups) {
             match &mut fact {
-                Fact::Owns { until, .. } => *until = self.end_of_lease(*until, line.position)?,
+                Fact::Owns { until, .. } => {
+                    self.file.lacks_clock |= until.is_some() && !self.has_one_clock;
+                    *until = self.end_of_lease(*until, line.position)?;
+                }
                 // The voter's own lines may come at any other place.
                 Fact::VoteGranted { incarnation, .. } if self.file.order != Order::Total => {
                     *incarnation = u32::MAX;

@@ -105,6 +105,16 @@ fn a_contradiction_that_depends_on_the_order_needs_evidence_of_it() {
         a exact; a quorums voters="a,b,c"; a configured index=4 voters="a,d,e"; a quorums voters="a,d,e"; b exact; c exact;
         d exact; e exact | --line-order --protocol paxos | 0 | quorums intersect
 
+        a term term=1; b term term=1; a elected; b elected | --line-order --protocol chain | 1 | two leaders in term 1
+
+        a term term=1; b term term=1; a elected; b elected | --protocol chain | 0 | the facts `elected`
+
+        a exact; a owns token=1 until_us=9000 time_us=2 | --line-order | 0 | Not checked: the ends of leases
+
+        a elected term=1; a configured index=0 voters="x,y" | | 0 | facts that name `x`
+
+        a protocol name="raft"; b protocol name="chain" | | 2 | an earlier line has declared `raft`
+
         a exact time_us=1; b exact time_us=1; a owns until_us=9000 time_us=2; b owns until_us=20000 time_us=9000
         | --line-order | 0 | Checked: one owner at a time.
         "#,
