@@ -224,9 +224,7 @@ impl Needs {
     fn is_usual(self, clause: Clause) -> bool {
         let is_of_lease = matches!(clause, Clause::OneOwner | Clause::NoOldToken);
         match self.1 {
-            Some(Protocol::Lease) => {
-                is_of_lease || matches!(clause, Clause::OneLeader | Clause::TermNeverGoesBack)
-            }
+            Some(Protocol::Lease) => is_of_lease || clause == Clause::TermNeverGoesBack,
             _ => !is_of_lease && self.ways(clause).any(|needed| needed & self.foreign() == 0),
         }
     }
@@ -240,13 +238,14 @@ impl Needs {
     fn ways(self, clause: Clause) -> impl Iterator<Item = u32> {
         let (protocol, is_by_slot) = (self.1.unwrap_or(Protocol::Raft), self.is_by_slot());
         let rule = protocol.commit_rule();
+        let has_votes = protocol == Protocol::Raft || self.0 & (VOTE | GRANTED) != 0;
         let applies = match clause {
             Clause::NoOldToken if self.1.is_none() => self.0 & OWNS != 0,
             Clause::PromiseIsKept | Clause::OneValueInAnEpoch => protocol != Protocol::Lease,
             Clause::ChosenValueStays => {
                 is_by_slot || !protocol.has_clause(Clause::LeaderIsComplete)
             }
-            Clause::VoteNeverChanges => rule == CommitRule::Majority || self.0 & VOTE != 0,
+            Clause::VoteNeverChanges => has_votes,
             Clause::ElectionNeedsQuorum => rule != CommitRule::AllVoters,
             _ => protocol.has_clause(clause),
         };
@@ -254,6 +253,7 @@ impl Needs {
         let ways = clause.needs().iter().filter(move |needed| {
             let is_of_raft = clause == Clause::QuorumsIntersect && *needed & CONFIGURED != 0;
             applies
+                && (has_votes || *needed & (VOTE | GRANTED) == 0)
                 && !(is_by_slot && *needed & APPENDED != 0)
                 && !(is_of_raft && (is_by_slot || protocol != Protocol::Raft))
                 && (is_majority || *needed & MAJORITY == 0)
@@ -320,7 +320,7 @@ mod tests {
     #[test]
     fn each_protocol_has_its_own_clauses_and_advice() {
         let count = |name| Needs::named([name].into_iter()).clauses().count();
-        assert_eq!(PROTOCOLS.map(count), [20, 17, 18, 18, 18, 17, 4]);
+        assert_eq!(PROTOCOLS.map(count), [20, 17, 17, 17, 18, 17, 3]);
         for (protocol, name) in Protocol::ALL.iter().zip(PROTOCOLS) {
             assert_eq!(name, format!("protocol {protocol}"));
         }

@@ -86,7 +86,7 @@ fn a_contradiction_that_depends_on_the_order_needs_evidence_of_it() {
         | --protocol lease | 3 | the file begins only at `seq` 71
 
         a exact time_us=1; b exact time_us=1; a owns until_us=9000 time_us=2; b owns until_us=20000 time_us=3000
-        | --line-order | 1 | b became the owner until after the last line at line 4
+        | --line-order | 1 | b became the owner at line 4, until after the last line
 
         a exact time_us=1; b exact time_us=1; a owns token=5 until_us=9000 time_us=2; b owns token=3 until_us=90000 time_us=50000
         | --line-order | 1 | b relies on a lease that a later one has replaced

@@ -39,8 +39,11 @@ impl<S: Spec> RefusalExplainer<'_, S> {
     }
 
     fn describe_lease(&self, token: Option<u64>, until: Option<Time>) -> String {
-        let token = token.map(|token| format!(" with token {token}"));
-        token.into_iter().chain(until.map(|it| format!(" until {}", self.names.time(it)))).collect()
+        let token = token.map(|token| format!(", with token {token}"));
+        token
+            .into_iter()
+            .chain(until.map(|it| format!(", until {}", self.names.time(it))))
+            .collect()
     }
 
     /// `None` if the refusal is about a log.
@@ -95,7 +98,7 @@ impl<S: Spec> RefusalExplainer<'_, S> {
                     None => format!("{reporter} relies on a lease that a later one has replaced"),
                 },
                 format!(
-                    "{reporter} became the owner{} at {now}, but {node} had become the owner{} at {time}.",
+                    "{reporter} became the owner at {now}{}, but {node} had become the owner at {time}{}.",
                     self.describe_lease(own, end),
                     self.describe_lease(token, until)
                 ),
@@ -123,7 +126,7 @@ impl<S: Spec> RefusalExplainer<'_, S> {
             Contradiction::Lacking { index, entry, nodes, config } => {
                 let lacking = self.names.nodes(NodeSet(nodes));
                 let explanation = format!(
-                    "{reporter} reported at {now} that {} are in sync, but {lacking} never stored {}, \
+                    "{reporter} reported at {now} that the in-sync set is {}, but {lacking} never stored {}, \
                      which is committed at index {index}.",
                     self.names.nodes(config.voters),
                     entry.map_or("the entry".to_owned(), |entry| self.entry(&entry))
@@ -182,6 +185,7 @@ impl<S: Spec> RefusalExplainer<'_, S> {
         match request {
             _ if digest == Entry::UNKNOWN => "a value".to_owned(),
             Some(request) => self.request(request),
+            None if digest > u32::MAX.into() => format!("a value with the digest {digest}"),
             None => format!("the value {digest}"),
         }
     }
