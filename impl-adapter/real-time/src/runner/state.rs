@@ -205,7 +205,7 @@ impl<N: Node> ClusterState<N> {
     /// Like [`ClusterState::begin_run`], on a machine that cannot stall.
     pub fn begin_record(&mut self) {
         let of_setup = std::mem::take(&mut self.recorder);
-        self.recorder.trace.continue_groups(of_setup.trace.remarks.groups);
+        self.recorder.trace.continue_groups(of_setup.trace.remarks.groups, Time(u64::MAX));
         self.started_at = Instant::now();
         (self.recorder.trace.recording.events, self.has_begun) = (true, true);
         for node in self.ids() {

@@ -18,7 +18,7 @@ use schism_history::time::Time;
 use schism_recording::behaviour::BehaviourRecorder;
 use schism_recording::landmark::Cause;
 use schism_recording::trace::{End, EventKind, Trace};
-use schism_reference::fact::{Fact, FactRecord};
+use schism_reference::fact::Fact;
 use std::time::Duration;
 
 /// The bits of a schedule's seed that have no part in the set-up. Runs that differ only in them and in their
