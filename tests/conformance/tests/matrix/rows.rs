@@ -328,7 +328,7 @@ rows! {
     two_values: "two values for a slot in one epoch", [Reports(Story::TwoValues)], STORY => Failure("the value 8 for slot 1");
     replaced_value: "a later epoch replaces a chosen value", [Reports(Story::ReplacedValue)], STORY => Failure("was chosen for slot 2");
     disjoint_quorums: "quorums need not intersect", [Reports(Story::DisjointQuorums)], STORY => Failure("miss a chosen value");
-    early_join: "a lagging replica counts as in sync", [Reports(Story::EarlyJoin)], EXACT_STORY => Failure("the in-sync set is n1, n2 and n3, but n3");
+    early_join: "a lagging replica counts as in sync", [Reports(Story::EarlyJoin)], EXACT_STORY => Failure("without a committed entry");
     shared_token: "two owners get one token", [Reports(Story::SharedToken)], STORY => Failure("owner with token 5");
     old_token: "a store takes an old token", [Reports(Story::OldToken)], STORY => Failure("slot 2 in epoch 4");
     ignored_request: "the administrator is ignored", [IgnoresAdministrator], ADMIN_REQUEST => Failure("never carried out");
