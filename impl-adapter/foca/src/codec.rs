@@ -91,6 +91,18 @@ pub(crate) fn read_header(bytes: &mut impl Buf) -> Result<Header<MemberId>, Malf
     Ok(Header { src, src_incarnation, dst, message })
 }
 
+pub(crate) fn read_member(bytes: &mut impl Buf) -> Result<Member<MemberId>, Malformed> {
+    let id = read_id(bytes)?;
+    let incarnation = bytes.try_get_u16_le().map_err(|_| Malformed::Short)?;
+    let state = match read_u8(bytes)? {
+        0 => State::Alive,
+        1 => State::Suspect,
+        2 => State::Down,
+        kind => return Err(Malformed::Unknown(kind)),
+    };
+    Ok(Member::new(id, incarnation, state))
+}
+
 /// Encodes a header. The buffer must have enough room.
 pub(crate) fn write_header(header: &Header<MemberId>, bytes: &mut impl BufMut) {
     write_id(header.src, bytes);
@@ -156,15 +168,7 @@ impl foca::Codec<MemberId> for Codec {
     }
 
     fn decode_member(&mut self, mut buf: impl Buf) -> Result<Member<MemberId>, Malformed> {
-        let id = read_id(&mut buf)?;
-        let incarnation = buf.try_get_u16_le().map_err(|_| Malformed::Short)?;
-        let state = match read_u8(&mut buf)? {
-            0 => State::Alive,
-            1 => State::Suspect,
-            2 => State::Down,
-            kind => return Err(Malformed::Unknown(kind)),
-        };
-        Ok(Member::new(id, incarnation, state))
+        read_member(&mut buf)
     }
 }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 mod codec;
 pub mod member;
 pub mod mutants;
+mod rules;
 mod shared_state;
 pub mod targets;
 #[cfg(test)]
@@ -32,6 +33,8 @@ pub struct Config {
     pub announce_to_down_every: u32,
     /// Number of periods between two announcements of a member that has had no answer yet.
     pub announce_every: u32,
+    /// Whether gauges report the steps in which the library breaks a rule of SWIM. This makes a run slower.
+    pub checks_library: bool,
 }
 
 impl Default for Config {
@@ -60,6 +63,7 @@ impl Config {
             min_transmissions: 1,
             announce_to_down_every: 65,
             announce_every: 1,
+            checks_library: false,
         }
     }
 

@@ -5,6 +5,7 @@
 //! contacts until it has contact with the group.
 
 use crate::codec::{self, Codec, MemberId};
+use crate::rules::{Input, Monitor, Output, RULES, Sent, Snapshot, Step};
 use crate::shared_state::{BroadcastReceiver, EventRng, SharedState};
 use crate::{Config, Status, Timer};
 use foca::{Foca, Notification, PeriodicParams, Runtime};
@@ -21,11 +22,8 @@ use std::time::Duration;
 
 type Library = Foca<MemberId, Codec, EventRng, BroadcastReceiver>;
 
-/// The gauges that count how often the library breaks its own promises:
-///
-/// - members about which its list, its count and its notifications disagree
-/// - periodic tasks that have run before their configured time
-pub(crate) const FAULT_GAUGES: [&str; 2] = ["misreported-members", "early-tasks"];
+/// The gauge that counts the members about which the library's list, its count and its notifications disagree.
+pub(crate) const MISREPORTED: &str = "misreported-members";
 
 /// A node that is a member of the group or can become one.
 pub struct Member {
@@ -35,6 +33,8 @@ pub struct Member {
     /// The node's generation when the library was created. Timers of earlier generations are
     /// ignored.
     library_generation: u32,
+    /// `None` unless the configuration checks the library.
+    monitor: Option<Monitor>,
     shared: Rc<SharedState>,
     contact: ContactState,
     config: Config,
@@ -82,6 +82,7 @@ impl Member {
             id: MemberId::for_incarnation(id, io.incarnation()),
             library: None,
             library_generation: 0,
+            monitor: None,
             shared: Rc::new(SharedState::new(id, nodes)),
             contact: ContactState::new(),
             config,
@@ -89,7 +90,10 @@ impl Member {
             nodes,
             hooks,
         };
-        FAULT_GAUGES.into_iter().for_each(|name| io.gauge(name, 0));
+        if config.checks_library {
+            io.gauge(MISREPORTED, 0);
+            RULES.into_iter().for_each(|(name, _)| io.gauge(name, 0));
+        }
         // Join now, or wait for a client's request.
         if config.joins_at_start {
             member.join(io);
@@ -108,9 +112,10 @@ impl Member {
         let (codec, rng) = (Codec { shared: shared.clone() }, EventRng(shared.clone()));
         let broadcasts = BroadcastReceiver(shared.clone());
         self.library_generation = self.id.generation();
+        self.monitor = self.config.checks_library.then(|| Monitor::new(config.clone()));
         self.library = Some(Foca::with_custom_broadcast(self.id, config, rng, codec, broadcasts));
         self.contact.connected = false;
-        (self.contact.notified, self.contact.due) = Default::default();
+        self.contact.notified = NodeSet(0);
         self.shared.record_join(self.id);
         self.announce(io);
     }
@@ -125,7 +130,7 @@ impl Member {
             .copied()
             .filter(|contact| !connected || self.shared.known(*contact).is_none())
             .collect();
-        self.with_library(io, |library, runtime| {
+        self.with_library(Input::Call, io, |library, runtime| {
             for contact in unknown_contacts {
                 runtime.announce_later();
                 // Ignore errors: the announcement is repeated.
@@ -138,11 +143,13 @@ impl Member {
     /// node is not a member.
     fn with_library(
         &mut self,
+        input: Input,
         io: &mut Io<Self>,
         operation: impl FnOnce(&mut Library, &mut EventRuntime<'_>),
     ) -> bool {
         let Member {
             library,
+            monitor,
             shared,
             contact,
             config,
@@ -159,13 +166,21 @@ impl Member {
             config,
             hooks: hooks.as_deref(),
             generation: *generation,
+            output: monitor.is_some().then(Output::default),
         };
+        let before = monitor.is_some().then(|| snapshot(library));
         operation(library, &mut runtime);
         if *id != *library.identity() {
             *id = *library.identity();
             shared.record_join(*id);
         }
         runtime.report_facts();
+        if let (Some(monitor), Some(before), Some(output)) = (monitor, before, runtime.output) {
+            let step = Step { before, input, output, after: snapshot(library) };
+            for (name, _) in RULES.into_iter().filter(|(_, holds)| !holds(monitor, &step)) {
+                io.gauge(name, 1);
+            }
+        }
         true
     }
 
@@ -180,7 +195,7 @@ impl Member {
             }
             Leave => {
                 // Ignore errors: other members will notice that it is gone.
-                let was_member = self.with_library(io, |library, runtime| {
+                let was_member = self.with_library(Input::Call, io, |library, runtime| {
                     let _ = library.leave_cluster(runtime);
                 });
                 if was_member {
@@ -189,7 +204,7 @@ impl Member {
                 io.ok(request, Ret::Done);
             }
             Broadcast(value) => {
-                let queued = self.with_library(io, |library, _| {
+                let queued = self.with_library(Input::Call, io, |library, _| {
                     library
                         .add_broadcast(&value.to_le_bytes())
                         .expect("eight bytes are a valid broadcast");
@@ -206,7 +221,7 @@ impl Member {
         }
     }
 
-    /// Reports the beliefs that the library has not put into a message, and the first of [`FAULT_GAUGES`].
+    /// Reports the beliefs that the library has not put into a message, and [`MISREPORTED`].
     fn report_library_faults(&mut self, io: &mut Io<Self>) {
         let Some(library) = &self.library else { return };
         library.iter_membership_state().for_each(|member| self.shared.record_member(member));
@@ -217,7 +232,7 @@ impl Member {
             + count.abs_diff(library.num_members())
             + usize::from(self.contact.connected && count == 0);
         if wrong > 0 {
-            io.gauge(FAULT_GAUGES[0], wrong as u64);
+            io.gauge(MISREPORTED, wrong as u64);
         }
     }
 
@@ -247,26 +262,30 @@ impl Node for Member {
                 if let Some(hooks) = &self.hooks {
                     hooks.alter_incoming(&mut body.0, &self.shared);
                 }
-                self.with_library(io, |library, runtime| {
-                    let result = library.handle_data(&body.0, &mut *runtime);
-                    // Checksums stop corrupt packets, so only a mutant sends malformed ones.
-                    let is_malformed = matches!(result, Err(foca::Error::MalformedPacket));
-                    assert!(
-                        !is_malformed || runtime.hooks.is_some(),
-                        "foca rejects a valid packet as malformed"
-                    );
-                });
+                let header =
+                    self.monitor.as_ref().and_then(|_| codec::read_header(&mut &body.0[..]).ok());
+                self.with_library(
+                    header.map_or(Input::Call, Input::Packet),
+                    io,
+                    |library, runtime| {
+                        let result = library.handle_data(&body.0, &mut *runtime);
+                        // Checksums stop corrupt packets, so only a mutant sends malformed ones.
+                        let is_malformed = matches!(result, Err(foca::Error::MalformedPacket));
+                        assert!(
+                            !is_malformed || runtime.hooks.is_some(),
+                            "foca rejects a valid packet as malformed"
+                        );
+                    },
+                );
             }
             Event::Timer(Timer::Library(timer, generation))
                 if generation == self.library_generation =>
             {
                 self.shared.reseed(io.draw((1_u8, timer_key(&timer), io.now())));
                 let is_probe = matches!(timer, foca::Timer::ProbeRandomMember(_));
-                self.contact.is_in_timer = true;
-                self.with_library(io, |library, runtime| {
+                self.with_library(Input::Timer(timer.clone()), io, |library, runtime| {
                     let _ = library.handle_timer(timer, runtime);
                 });
-                self.contact.is_in_timer = false;
                 if is_probe {
                     self.report_library_faults(io);
                 }
@@ -301,6 +320,14 @@ impl Node for Member {
         let me = self.id.node();
         let members = || self.shared.members().iter().chain([me]).collect();
         ClusterView { leader: None, members: self.library.as_ref().map(|_| members()) }
+    }
+}
+
+fn snapshot(library: &Library) -> Snapshot {
+    Snapshot {
+        id: *library.identity(),
+        members: library.iter_membership_state().cloned().collect(),
+        backlog: library.updates_backlog() + library.custom_broadcast_backlog(),
     }
 }
 
@@ -364,10 +391,6 @@ pub struct ContactState {
     load: SendCounter,
     /// The members that are up, according to the library's notifications.
     notified: NodeSet,
-    /// When each kind of periodic task is due, by its [`timer_key`].
-    due: [Time; 6],
-    /// Whether the library is handling a timer.
-    is_in_timer: bool,
 }
 
 /// Number of messages sent since the start of the current period.
@@ -386,8 +409,6 @@ impl ContactState {
             announce_scheduled: false,
             load: SendCounter { since: Time::ZERO, sent: 0 },
             notified: NodeSet(0),
-            due: [Time::ZERO; 6],
-            is_in_timer: false,
         }
     }
 }
@@ -412,6 +433,8 @@ pub struct EventRuntime<'a> {
     pub hooks: Option<&'a dyn Hooks>,
     /// The member's generation when the event arrived; timers are tagged with it.
     pub generation: u32,
+    /// The effects so far, if the library is checked.
+    output: Option<Output>,
 }
 
 impl EventRuntime<'_> {
@@ -469,17 +492,15 @@ impl Runtime<MemberId> for EventRuntime<'_> {
         if let Some(hooks) = self.hooks {
             hooks.alter_outgoing(&mut bytes);
         }
+        if let Some(output) = &mut self.output {
+            output.sent.extend(Sent::decode(data));
+        }
         self.io.send(to.node(), Packet(bytes));
     }
 
     fn submit_after(&mut self, event: foca::Timer<MemberId>, after: Duration) {
-        // A periodic task sets its next timer when it runs.
-        if let (kind @ (0 | 3..=5), _) = timer_key(&event) {
-            let now = self.io.now();
-            let due = std::mem::replace(&mut self.contact.due[usize::from(kind)], now + after);
-            if self.contact.is_in_timer && now < due {
-                self.io.gauge(FAULT_GAUGES[1], 1);
-            }
+        if let Some(output) = &mut self.output {
+            output.timers.push(event.clone());
         }
         self.io.after(after, Timer::Library(event, self.generation));
     }

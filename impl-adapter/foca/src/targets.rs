@@ -2,6 +2,7 @@
 //! scenarios.
 
 use crate::member::{self, Member, boot};
+use crate::rules::RULES;
 use crate::{Config, mutants};
 use schism::check::Check;
 use schism::metric::Bound;
@@ -40,7 +41,9 @@ pub fn targets() -> [(&'static str, &'static str, Check<AnyNode>); 3] {
     // No node is a member at first, so any of them may be the first one that others have to find.
     let grows = Config { joins_at_start: false, contacts: u32::MAX, ..config };
     let check = |config| group_check(config, boot(config));
-    let five = |config| with_library_limits(check(config)).erase().nodes(5);
+    let five = |config| {
+        with_library_limits(check(Config { checks_library: true, ..config })).erase().nodes(5)
+    };
     [
         ("foca", "foca 2.0.0, a SWIM library: a group of 3 members", check(config).erase()),
         ("foca-five", "foca with 5 members", five(config)),
@@ -81,9 +84,8 @@ pub(crate) fn membership(config: Config) -> Membership {
 /// Claims that the library keeps its own promises, which no belief shows. That makes each case slower, so only the
 /// groups of five claim it.
 fn with_library_limits(check: Check<Member>) -> Check<Member> {
-    member::FAULT_GAUGES
-        .into_iter()
-        .fold(check, |check, it| check.within(Metric::Gauge(it), Bound::Count(0)))
+    let gauges = RULES.into_iter().map(|(name, _)| name).chain([member::MISREPORTED]);
+    gauges.fold(check, |check, it| check.within(Metric::Gauge(it), Bound::Count(0)))
 }
 
 /// The check of the target or mutant with this name for runs in real time, at this speed. Also returns the
