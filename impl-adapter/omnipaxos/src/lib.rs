@@ -3,13 +3,15 @@
 
 mod facts;
 mod mutants;
+mod rules;
 mod server;
 mod store;
 
 use mutants::{Bug, MUTANTS};
 use schism::availability::{Adversity, Availability, Guarantee};
 use schism::check::Check;
-use schism::{Nemesis, check};
+use schism::metric::Bound;
+use schism::{Metric, Nemesis, check};
 use schism_core::built_in::MutantInfo;
 use schism_core::fault::FaultKind;
 use schism_properties::judge::Available;
@@ -39,5 +41,9 @@ fn cluster_check(bug: Option<Bug>) -> Check<Server> {
         .despite(Adversity::Returns)
         .with(Guarantee::EachNode);
     let check = check(move |io| Server::open(bug, io)).survives(claim).linearizable();
-    check.availability(available).property(Available::within(TICK * 2).scaled_with_latency())
+    let check =
+        check.availability(available).property(Available::within(TICK * 2).scaled_with_latency());
+    // The planted bugs are not in the library, and show what the facts alone can find.
+    let gauges = rules::RULES.into_iter().filter(|_| bug.is_none());
+    gauges.fold(check, |check, (name, _)| check.within(Metric::Gauge(name), Bound::Count(0)))
 }

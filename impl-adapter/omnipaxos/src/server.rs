@@ -2,6 +2,7 @@
 
 use crate::facts;
 use crate::mutants::Bug;
+use crate::rules::{Input, Monitor, RULES, Step};
 use crate::store::{Command, Images, State, Store};
 use omnipaxos::messages::Message;
 use omnipaxos::messages::ballot_leader_election::{BLEMessage, HeartbeatMsg};
@@ -36,6 +37,7 @@ pub(crate) struct Server {
     signs_of_exclusion: u32,
     /// The requests that this node has to answer.
     requests: BTreeSet<u64>,
+    monitor: Monitor,
 }
 
 impl Server {
@@ -76,13 +78,16 @@ impl Server {
             elected: 0,
             signs_of_exclusion: 0,
             requests,
+            monitor: Monitor::default(),
         };
-        server.flush(io);
+        RULES.into_iter().for_each(|(name, _)| io.gauge(name, 0));
+        server.flush(&Input::Start, io);
         server
     }
 
     /// Writes what has changed, sends the library's messages, and applies what is decided.
-    fn flush(&mut self, io: &mut Io<Server>) {
+    fn flush(&mut self, input: &Input, io: &mut Io<Server>) {
+        let mut before = None;
         for (image, syncs) in self.images.take() {
             if image != self.written {
                 io.disk().put(FILE, &image.encode());
@@ -90,7 +95,7 @@ impl Server {
                     io.disk().sync(FILE);
                 }
                 facts::report_change(&self.written, &image, io);
-                self.written = image;
+                before.get_or_insert(std::mem::replace(&mut self.written, image));
             }
         }
         let term = facts::epoch(self.written.promise);
@@ -103,10 +108,39 @@ impl Server {
         }
         let mut messages = Vec::new();
         self.paxos.take_outgoing_messages(&mut messages);
+        self.check_step(before.as_ref(), input, &messages, io);
         io.send_all(messages.into_iter().map(|message| (message.get_receiver(), message)));
         for entry in self.paxos.read_decided_suffix(self.applied).unwrap_or_default() {
             let LogEntry::Decided(command) = entry else { panic!("{entry:?} is read as decided") };
             self.apply(command, io);
+        }
+    }
+
+    /// Reports the [`RULES`] that a step has broken. `before` is `None` if the stored state has not changed.
+    fn check_step(
+        &mut self,
+        before: Option<&State>,
+        input: &Input,
+        sent: &[Message<Command>],
+        io: &mut Io<Server>,
+    ) {
+        let counted = match input.paxos() {
+            Some((from, PaxosMsg::Accepted(_))) if self.role().leads() => {
+                Some(self.paxos.get_ui_states().cluster_state.accepted_indexes[from as usize])
+            }
+            _ => None,
+        };
+        let step = Step {
+            before: before.unwrap_or(&self.written),
+            input,
+            after: &self.written,
+            sent,
+            is_accepting: matches!(self.paxos.get_current_leader(), Some((_, true))),
+            counted,
+            nodes: io.peers().len() + 1,
+        };
+        for (name, _) in RULES.into_iter().filter(|(_, holds)| !holds(&mut self.monitor, &step)) {
+            io.gauge(name, 1);
         }
     }
 
@@ -159,7 +193,7 @@ impl Node for Server {
     const CONTAINS_ESCAPES: bool = true;
 
     fn step(&mut self, event: Event<Self>, io: &mut Io<Self>) {
-        match event {
+        let input = match event {
             Event::Request { id, op } => {
                 let (key, value) = match op {
                     Put(key, value) => (key, Some(value)),
@@ -168,15 +202,20 @@ impl Node for Server {
                 let command = Command { request: id.into(), key, value };
                 self.requests.insert(command.request);
                 self.paxos.append(command).expect("the configuration never ends");
+                Input::Proposal(command)
             }
             Event::Message { body, .. } => {
                 self.rejoin_if_left_out(&body);
-                self.paxos.handle_incoming(body);
+                self.paxos.handle_incoming(body.clone());
+                Input::Message(body)
             }
-            Event::Timer(()) => self.paxos.tick(),
-            _ => {}
-        }
-        self.flush(io);
+            Event::Timer(()) => {
+                self.paxos.tick();
+                Input::Tick
+            }
+            _ => return,
+        };
+        self.flush(&input, io);
     }
 
     fn answers_reads_as_follower(&self) -> bool {
