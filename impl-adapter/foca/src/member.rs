@@ -168,7 +168,7 @@ impl Member {
             generation: *generation,
             output: monitor.is_some().then(Output::default),
         };
-        let before = monitor.is_some().then(|| snapshot(library));
+        let before = monitor.is_some().then(|| snapshot(library, shared));
         operation(library, &mut runtime);
         if *id != *library.identity() {
             *id = *library.identity();
@@ -176,7 +176,7 @@ impl Member {
         }
         runtime.report_facts();
         if let (Some(monitor), Some(before), Some(output)) = (monitor, before, runtime.output) {
-            let step = Step { before, input, output, after: snapshot(library) };
+            let step = Step { before, input, output, after: snapshot(library, shared) };
             for (name, _) in RULES.into_iter().filter(|(_, holds)| !holds(monitor, &step)) {
                 io.gauge(name, 1);
             }
@@ -323,10 +323,11 @@ impl Node for Member {
     }
 }
 
-fn snapshot(library: &Library) -> Snapshot {
+fn snapshot(library: &Library, shared: &SharedState) -> Snapshot {
     Snapshot {
         id: *library.identity(),
         members: library.iter_membership_state().cloned().collect(),
+        broadcasts: shared.broadcast_count(),
         backlog: library.updates_backlog() + library.custom_broadcast_backlog(),
     }
 }

@@ -8,9 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 type Rule = fn(&mut Monitor, &Step) -> bool;
 
 /// Each rule, with the gauge that becomes 1 if a step breaks it.
-pub(crate) const RULES: [(&str, Rule); 6] = [
+pub(crate) const RULES: [(&str, Rule); 7] = [
     ("wrong-recipients", |monitor, step| monitor.chooses_recipients(step)),
     ("misjudged-probes", Monitor::judges_probe),
+    ("misjudged-suspicions", |_, step| step.spares_refuted_member()),
     ("unprobed-members", Monitor::probes_in_turn),
     ("wrong-gossip", Monitor::spreads_news),
     ("wrong-timers", Monitor::keeps_tasks),
@@ -22,6 +23,8 @@ pub(crate) const RULES: [(&str, Rule); 6] = [
 pub(crate) struct Snapshot {
     pub id: MemberId,
     pub members: Vec<Member<MemberId>>,
+    /// Number of broadcasts that it has received.
+    pub broadcasts: usize,
     /// Number of updates and broadcasts that it still has to spread.
     pub backlog: usize,
 }
@@ -105,6 +108,16 @@ impl Step {
         reached == recipients.len() && reached == wanted.min(candidates.len())
     }
 
+    /// The end of a suspicion affects only the incarnation that was suspected (4.2).
+    fn spares_refuted_member(&self) -> bool {
+        let Input::Timer(Timer::ChangeSuspectToDown { member_id, incarnation, .. }) = self.input
+        else {
+            return true;
+        };
+        let suspect = Member::new(member_id, incarnation, State::Suspect);
+        self.before.members.iter().all(|it| *it == suspect || self.after.members.contains(it))
+    }
+
     /// A packet for another identity has no effect. One from a member that is down only gets a notice of that (4.2).
     fn ignores_stale_packet(&self) -> bool {
         let Input::Packet(Header { src, dst, message, .. }) = &self.input else { return true };
@@ -141,14 +154,16 @@ pub(crate) struct Monitor {
     updates: BTreeMap<u16, (Member<MemberId>, usize)>,
     /// For each broadcast, the number of packets that have carried it.
     broadcasts: BTreeMap<u64, usize>,
+    /// Number of broadcasts that the library has received.
+    received: usize,
     /// The running timers of periodic tasks.
     tasks: Vec<Timer<MemberId>>,
 }
 
 impl Monitor {
     pub(crate) fn new(config: foca::Config) -> Monitor {
-        let (probe, waiting, updates, broadcasts, tasks) = Default::default();
-        Monitor { config, probe, waiting, updates, broadcasts, tasks }
+        let (probe, waiting, updates, broadcasts, received, tasks) = Default::default();
+        Monitor { config, probe, waiting, updates, broadcasts, received, tasks }
     }
 
     /// Probes and gossip go to active members, and each task reaches as many members as is configured (3.1 and 4.1).
@@ -183,7 +198,7 @@ impl Monitor {
         reaches_enough && chosen.into_iter().all(|it| before.is_active(it) || after.is_active(it))
     }
 
-    /// At the end of a period, a member is suspected exactly if no acknowledgement of its probe has arrived (3.1 and 4.2).
+    /// At the end of a period, a member is suspected exactly if others were asked and no acknowledgement has arrived (3.1).
     fn judges_probe(&mut self, step: &Step) -> bool {
         let Step { before, output, after, .. } = step;
         if after.id != before.id || after.list(false).next().is_none() {
@@ -196,20 +211,26 @@ impl Monitor {
         let next = after.find(target.address()).map(|target| Probe {
             target: target.clone(),
             number,
-            timeout: (output.timers.iter().cloned())
-                .find(|it| matches!(it, Timer::SendIndirectProbe { .. })),
+            timeout: output
+                .timers
+                .iter()
+                .find(|it| matches!(it, Timer::SendIndirectProbe { .. }))
+                .cloned(),
             has_timed_out: false,
             helpers: Vec::new(),
             is_answered: false,
         });
+        // Only its number tells a late acknowledgement from that of the next probe.
+        let is_new = self.probe.as_ref().is_none_or(|last| last.number != number);
         let failed = std::mem::replace(&mut self.probe, next).filter(|it| !it.is_answered);
-        before.members.iter().filter(|it| it.state() == State::Alive).all(|member| {
-            let is_suspected = !after.members.contains(member);
-            match failed.as_ref().filter(|it| it.target == *member) {
-                Some(probe) => is_suspected || !probe.has_timed_out,
-                None => !is_suspected,
-            }
-        })
+        is_new
+            && before.members.iter().filter(|it| it.state() == State::Alive).all(|member| {
+                let is_suspected = !after.members.contains(member);
+                match failed.as_ref().filter(|it| it.target == *member) {
+                    Some(probe) => is_suspected == probe.has_timed_out,
+                    None => !is_suspected,
+                }
+            })
     }
 
     /// Members are probed in rounds, so each waits for less than two of those (4.3).
@@ -223,7 +244,7 @@ impl Monitor {
         self.waiting.values().all(|probes| *probes <= 2 * step.after.members.len())
     }
 
-    /// A member spreads only its latest news, and each as often as is configured (4.1). A feed lists the active members.
+    /// A member spreads all its latest news and no others, each as often as is configured (4.1). A feed lists the active members.
     fn spreads_news(&mut self, step: &Step) -> bool {
         let Step { before, output, after, .. } = step;
         let mut is_current = true;
@@ -244,11 +265,18 @@ impl Monitor {
             }
         }
         self.updates.retain(|address, _| after.find(*address).is_some());
+        self.received += after.broadcasts - before.broadcasts;
         let limit = usize::from(self.config.max_transmissions.get());
+        let others = after.members.iter().filter(|it| it.id().address() != after.id.address());
+        let is_spread = |member: &&Member<_>| {
+            self.updates.values().any(|(last, count)| last == *member && *count >= limit)
+        };
+        let spread = others.clone().filter(is_spread).count()
+            + self.broadcasts.values().filter(|it| **it >= limit).count();
         let mut counts =
             self.updates.values().map(|(_, count)| count).chain(self.broadcasts.values());
         is_current
-            && counts.clone().filter(|it| **it < limit).count() <= after.backlog
+            && others.count() + self.received <= spread + after.backlog
             && counts.all(|it| *it <= limit)
     }
 
@@ -281,7 +309,10 @@ impl Probe {
     fn advance(&mut self, step: &Step) {
         self.helpers.extend(step.recipients(|it| matches!(it, Message::PingReq { .. })));
         match &step.input {
-            Input::Timer(timer) => self.has_timed_out |= self.timeout.as_ref() == Some(timer),
+            // A late timer of the previous probe has the same effect.
+            Input::Timer(Timer::SendIndirectProbe { token, .. }) => {
+                self.has_timed_out |= matches!(self.timeout, Some(Timer::SendIndirectProbe { token: own, .. }) if own == *token);
+            }
             Input::Packet(Header { src, dst, message, .. })
                 if *dst == step.before.id && step.after.is_active(*src) =>
             {
@@ -314,7 +345,7 @@ mod tests {
     /// A step of n1 that changes nothing: n2 and n3 are alive, and n4 is down.
     fn step(input: Input, sent: &[(u16, Message<MemberId>)]) -> Step {
         let members = vec![Member::alive(id(2)), Member::alive(id(3)), Member::down(id(4))];
-        let before = Snapshot { id: id(1), members, backlog: 1 };
+        let before = Snapshot { id: id(1), members, broadcasts: 0, backlog: 3 };
         let sent = sent.iter().map(|(to, message)| Sent {
             header: header(1, *to, message.clone()),
             updates: Vec::new(),
@@ -337,8 +368,8 @@ mod tests {
 
     const TIMEOUT: Timer<MemberId> = Timer::SendIndirectProbe { probed_id: id(2), token: 0 };
 
-    fn ping(to: u16) -> Step {
-        let mut step = step(Input::Call, &[(to, Message::Ping(7))]);
+    fn ping(to: u16, number: u8) -> Step {
+        let mut step = step(Input::Call, &[(to, Message::Ping(number))]);
         step.output.timers.push(TIMEOUT);
         step
     }
@@ -348,18 +379,37 @@ mod tests {
         let probe = |helper, from, number| {
             let request = Message::PingReq { target: id(2), probe_number: 7 };
             let answer = step(Input::Packet(header(from, 1, Message::Ack(number))), &[]);
-            broken([ping(2), step(Input::Timer(TIMEOUT), &[(helper, request)]), answer, ping(3)])
+            broken([
+                ping(2, 7),
+                step(Input::Timer(TIMEOUT), &[(helper, request)]),
+                answer,
+                ping(3, 8),
+            ])
         };
         assert_eq!(probe(3, 2, 7), "");
         assert_eq!(probe(3, 2, 6), "misjudged-probes");
         assert_eq!(probe(3, 3, 7), "misjudged-probes");
         assert_eq!(probe(4, 2, 7), "wrong-recipients");
+        assert_eq!(broken([ping(2, 7), ping(3, 7)]), "misjudged-probes");
+    }
+
+    #[test]
+    fn a_refuted_suspicion_declares_nobody_down() {
+        let expire = |incarnation, state| {
+            let timer = Timer::ChangeSuspectToDown { member_id: id(2), incarnation: 0, token: 0 };
+            let mut step = step(Input::Timer(timer), &[]);
+            step.before.members[0] = Member::new(id(2), incarnation, state);
+            step.after.members[0] = Member::down(id(2));
+            broken([step])
+        };
+        assert_eq!(expire(0, State::Suspect), "");
+        assert_eq!(expire(1, State::Alive), "misjudged-suspicions");
     }
 
     #[test]
     fn a_member_waits_for_at_most_two_rounds() {
-        assert_eq!(broken((0..6).map(|_| ping(2))), "");
-        assert_eq!(broken((0..7).map(|_| ping(2))), "unprobed-members");
+        assert_eq!(broken((0..6).map(|it| ping(2, it))), "");
+        assert_eq!(broken((0..7).map(|it| ping(2, it))), "unprobed-members");
     }
 
     #[test]
@@ -369,9 +419,11 @@ mod tests {
             (step.output.sent[0].broadcasts, step.after.backlog) = (vec![81], backlog);
             step
         };
-        assert_eq!(broken((0..10).map(|_| gossip(1))), "");
-        assert_eq!(broken((0..11).map(|_| gossip(1))), "wrong-gossip");
-        assert_eq!(broken([gossip(0)]), "wrong-gossip");
+        assert_eq!(broken((0..10).map(|_| gossip(4))), "");
+        assert_eq!(broken((0..11).map(|_| gossip(4))), "wrong-gossip");
+        let mut dropped = gossip(3);
+        dropped.after.broadcasts = 1;
+        assert_eq!(broken([dropped]), "wrong-gossip");
     }
 
     #[test]

@@ -132,6 +132,11 @@ impl SharedState {
         }
     }
 
+    /// Number of different broadcasts that it has received.
+    pub(crate) fn broadcast_count(&self) -> usize {
+        self.received_broadcasts.borrow().len()
+    }
+
     /// The last known state of a node.
     #[must_use]
     pub fn known(&self, node: NodeId) -> Option<KnownMember> {
