@@ -94,6 +94,7 @@ fn all_healthy_targets_pass_random_cases() {
         "raft-rs-compacts",
         "raft-rs-async",
         "raft-rs-tight",
+        "raft-rs-batches",
         "raft-rs-plain",
         "raft-rs-members",
         "raft-rs-grows",

@@ -42,8 +42,8 @@ pub(crate) struct ReceivedMessage(Option<(u64, ProtocolMessage)>);
 impl ReceivedMessage {
     /// Translates the message, if messages are recorded.
     #[inline]
-    pub(crate) fn new<N: Node>(message: &Message, io: &Io<N>) -> ReceivedMessage {
-        ReceivedMessage(if io.wants_detailed_facts() { to_protocol_message(message) } else { None })
+    pub(crate) fn new(message: &Message, is_recorded: bool) -> ReceivedMessage {
+        ReceivedMessage(if is_recorded { to_protocol_message(message) } else { None })
     }
 
     /// Reports that the message was handled. `current_term` is the library's term

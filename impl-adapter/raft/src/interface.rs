@@ -35,6 +35,8 @@ pub struct Config {
     /// applied at once. Appends are then sent in batches, and followers learn of a commit from the
     /// next message.
     pub low_limits: bool,
+    /// If set, a leader handles events for this long before it writes and sends their results together.
+    pub batch_time: Option<Duration>,
     /// Whether a node is woken for every tick, instead of only for those at which it acts. This is
     /// slower and makes no difference to the library. It does to crash points and noise, because
     /// they count events.
@@ -54,6 +56,7 @@ impl Default for Config {
             snapshot_every: None,
             max_sync_delay: None,
             low_limits: false,
+            batch_time: None,
             every_tick: false,
         }
     }
@@ -79,6 +82,8 @@ pub enum Timer {
     Sync,
     /// The state machine continues after a stall.
     Apply,
+    /// The results of a batch of events are due.
+    Batch,
 }
 
 /// The view of a Raft node.

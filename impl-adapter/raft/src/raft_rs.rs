@@ -12,10 +12,11 @@ use crate::state_machine::{ApplyResult, Command, StateMachine};
 use crate::tick_clock::Clock;
 use crate::tracing_logger::logger;
 use crate::{Config, Status, Timer, node_id};
-use ::raft::eraftpb::{self, ConfState, Entry, EntryType};
+use ::raft::eraftpb::{self, ConfState, Entry, EntryType, MessageType};
 use ::raft::{NO_LIMIT, Raft, RawNode, ReadOnlyOption, Ready, StateRole};
 use async_storage::PendingWrites;
 use client_requests::PendingReads;
+use rules::Input;
 use schism::durable_log::{DurableLog, Written};
 use schism::spec::Spec;
 use schism::spec::map::Map;
@@ -30,6 +31,7 @@ mod client_requests;
 pub(crate) mod limits;
 pub mod membership;
 mod mutant_behavior;
+pub(crate) mod rules;
 mod snapshots;
 
 /// A server of a replicated map.
@@ -39,6 +41,7 @@ pub struct Server {
     machine: StateMachine,
     applied: u64,
     stall: ApplyStall,
+    batch: Batch,
     /// Log index of the last snapshot.
     last_snapshot: u64,
     /// Recipients of snapshots, with the time of sending, until they are reported as lost.
@@ -80,12 +83,13 @@ impl Node for Server {
             Event::Timer(Timer::Reads) => self.retry_reads(io),
             Event::Timer(Timer::Sync) => self.begin_sync(io),
             Event::Timer(Timer::Apply) => self.end_stall(io),
+            Event::Timer(Timer::Batch) => self.batch = Batch::default(),
             Event::Synced(upto) => self.complete_up_to(self.hooks.durable_up_to(upto.0), io),
             Event::Message { from, mut body } => {
                 if self.hooks.answers_on_first_ack() {
                     self.answer_on_first_ack(&body.0, io);
                 }
-                let received = ReceivedMessage::new(&body.0, io);
+                let received = ReceivedMessage::new(&body.0, self.reports_details(io));
                 if self.hooks.rejects_conflicting_append() {
                     self.invalidate_conflicting_append(&mut body.0);
                 }
@@ -95,7 +99,10 @@ impl Node for Server {
                 }
                 // Ignore errors: the library rejects messages from unknown nodes and proposals
                 // without a leader, and they count as lost.
-                if self.raft.step(*body.0).is_ok() {
+                let step = self.begin_step(|| Input::message(&body.0));
+                let is_handled = self.raft.step(*body.0).is_ok();
+                self.end_step(step, io);
+                if is_handled {
                     received.report_handled(from, self.raft.raft.term, io);
                 }
                 if self.hooks.commits_any_term() {
@@ -205,6 +212,7 @@ impl Server {
             machine,
             applied: snapshot_at,
             stall: ApplyStall::default(),
+            batch: Batch::default(),
             last_snapshot: snapshot_at,
             snapshots_sent: Vec::new(),
             reads: PendingReads::new(io.id(), io.incarnation(), retry_after),
@@ -217,6 +225,9 @@ impl Server {
             reported_usage: None,
             hooks,
         };
+        if server.checks_library() {
+            rules::RULES.into_iter().for_each(|(name, _)| io.gauge(name, 0));
+        }
         server.process_ready(io);
         server
     }
@@ -231,7 +242,9 @@ impl Server {
     /// Gives the library the ticks that are due.
     fn tick(&mut self, timer: bool, io: &mut Io<Self>) {
         for _ in 0..self.clock.ticks(io.now(), self.idle_ticks(), timer) {
+            let step = self.begin_step(|| Input::call(MessageType::MsgHup, 0));
             self.raft.tick();
+            self.end_step(step, io);
         }
         self.report_candidate(io);
         if timer && self.config.initial_voters.is_some() {
@@ -273,10 +286,16 @@ impl Server {
         self.log().report_leader(leads, io);
     }
 
+    /// Whether it reports the facts for the Raft model. A batch would report its steps late, so the model would refuse them.
+    #[inline]
+    fn reports_details(&self, io: &Io<Self>) -> bool {
+        io.wants_detailed_facts() && self.config.batch_time.is_none()
+    }
+
     /// Reports that the node has become a candidate, if such details are recorded.
     #[inline]
     fn report_candidate(&mut self, io: &mut Io<Self>) {
-        if io.wants_detailed_facts() {
+        if self.reports_details(io) {
             let raft = &self.raft.raft;
             let is_candidate = matches!(raft.state, StateRole::Candidate | StateRole::Leader);
             if is_candidate && raft.term > self.candidate_term {
@@ -292,7 +311,7 @@ impl Server {
         if !self.leads() {
             return;
         }
-        if io.wants_detailed_facts() {
+        if self.reports_details(io) {
             fact_reporter::report_leader_entries(ready.entries(), io);
         }
         for change in ready.entries().iter().filter(|it| it.entry_type != EntryType::EntryNormal) {
@@ -315,19 +334,45 @@ impl Server {
         self.raft.raft.state == StateRole::Leader
     }
 
+    /// Whether gauges report the library's [`limits`] and [`rules`].
+    #[inline]
+    fn checks_library(&self) -> bool {
+        self.config.low_limits && self.hooks.is_none()
+    }
+
+    /// Whether the results of this event wait for the end of a batch. Those of an election never do.
+    #[cold]
+    fn joins_batch(&mut self) -> bool {
+        let term = self.leads().then_some(self.raft.raft.term);
+        let waits = std::mem::replace(&mut self.batch.term, term) == term && term.is_some();
+        // The library adds entries to an empty append even if they do not follow it (docs/FINDINGS.md).
+        let is_empty_append =
+            |it: &eraftpb::Message| it.msg_type == MessageType::MsgAppend && it.entries.is_empty();
+        let has_empty_append = waits && self.raft.raft.msgs.iter().any(is_empty_append);
+        self.raft.set_batch_append(!has_empty_append);
+        waits
+    }
+
     /// Carries out everything that the library requires after a call.
     fn process_ready(&mut self, io: &mut Io<Self>) {
         self.report_candidate(io);
         if self.leads() {
             self.report_matches(io);
         }
+        let batch_time = self.config.batch_time.filter(|_| self.joins_batch());
         while self.raft.has_ready() {
+            if let Some(length) = batch_time {
+                if !std::mem::replace(&mut self.batch.has_timer, true) {
+                    io.after(length, Timer::Batch);
+                }
+                break;
+            }
             match self.config.max_sync_delay {
                 Some(within) => self.handle_ready_async(within, io),
                 None => self.handle_ready(io),
             }
         }
-        if self.config.low_limits && self.hooks.is_none() {
+        if self.checks_library() {
             self.report_usage(io);
         }
         self.election_timeout.overwrite(&mut self.raft.raft, self.config.election_ticks, io);
@@ -385,7 +430,7 @@ impl Server {
         for mut message in messages.into_iter().map(Box::new) {
             if self.hooks.alter_message(&mut message, self.raft.raft.raft_log.committed) {
                 self.track_snapshot(&message, io.now());
-                if io.wants_detailed_facts() {
+                if self.reports_details(io) {
                     fact_reporter::report_sent(&message, io);
                 }
                 io.send(message.to, Message(message));
@@ -529,6 +574,14 @@ fn library_config<N: Node>(config: Config, applied: u64, io: &Io<N>) -> ::raft::
         applied,
         ..Default::default()
     }
+}
+
+/// The events whose results a leader has not yet written and sent.
+#[derive(Default)]
+struct Batch {
+    /// The term that the node led after the last event.
+    term: Option<u64>,
+    has_timer: bool,
 }
 
 /// The current stall, and the entries that wait for its end.

@@ -4,6 +4,7 @@
 use crate::Config;
 use crate::mutants::{self, Mutant};
 use crate::raft_rs::limits::LIMITS;
+use crate::raft_rs::rules::RULES;
 use crate::raft_rs::{self, Server, membership};
 use schism::check::Check;
 use schism::metric::Bound;
@@ -30,11 +31,12 @@ pub const MAX_SYNC_DELAY: Duration = Duration::from_millis(20);
 pub const MAX_APPLY_STALL_MS: u64 = 150;
 
 /// Names and descriptions of the raft-rs clusters in which all nodes vote.
-const RAFT_TARGETS: [(&str, &str); 5] = [
+const RAFT_TARGETS: [(&str, &str); 6] = [
     ("raft-rs", "raft 0.7.0, a Raft library: a replicated map on 3 nodes"),
     ("raft-rs-compacts", "raft-rs with a snapshot after every 8 entries"),
     ("raft-rs-async", "raft-rs-compacts with asynchronous disk writes"),
     ("raft-rs-tight", "raft-rs with very low limits for queues and messages"),
+    ("raft-rs-batches", "raft-rs-async with low limits, whose leader batches events"),
     ("raft-rs-plain", "raft-rs without pre-vote and check-quorum"),
 ];
 
@@ -48,6 +50,11 @@ pub fn raft_config(name: &str, raft: Config) -> Option<Config> {
         "raft-rs-compacts" => compacts,
         "raft-rs-async" => Config { max_sync_delay: Some(MAX_SYNC_DELAY), ..compacts },
         "raft-rs-tight" => Config { low_limits: true, ..raft },
+        "raft-rs-batches" => Config {
+            low_limits: true,
+            batch_time: Some(raft.tick / 2),
+            ..raft_config("raft-rs-async", raft)?
+        },
         "raft-rs-plain" => Config { pre_vote: false, check_quorum: false, ..raft },
         _ => return None,
     })
@@ -96,7 +103,8 @@ impl Target {
             None => (raft_check(config), Vec::new()),
         };
         models.extend(config.snapshot_every.map(|_| Coverage::SNAPSHOTS));
-        let limits = LIMITS.into_iter().filter(|_| config.low_limits);
+        let limits = LIMITS.into_iter().chain(RULES.map(|(name, _)| (name, 0)));
+        let limits = limits.filter(|_| config.low_limits);
         let check = limits.fold(check, |check, (name, most)| {
             check.within(Metric::Gauge(name), Bound::Count(most))
         });
@@ -128,7 +136,7 @@ fn with_raft_rules(check: Check<Server>, config: Config) -> Check<Server> {
     let kinds = WarningKind::ALL.iter().copied().filter(|kind| kind.is_about_protocol());
     let kinds = kinds.filter(|kind| has_changes || *kind != WarningKind::OverlappingChange);
     let check = kinds.fold(check, |check, kind| check.warning(kind, WarningLevel::Deny));
-    if !config.low_limits || has_changes {
+    if !config.low_limits || has_changes || config.batch_time.is_some() {
         return check;
     }
     // These are the promises of pre-vote and check-quorum. They make each case longer, so only one cluster claims them.

@@ -130,6 +130,23 @@ fn healthy_clusters_pass_on_slow_links_and_across_regions() {
 }
 
 #[test]
+fn a_batch_adds_no_entries_to_an_append_that_they_do_not_follow() {
+    let text = "nodes 3  seed 0x3  quiet  survives crashes partitions doubles
+        @elected    crash n3
+        @+0ms       c0 -> n2  append l1 13
+        @+0ms       cut n2 | n1 n3 for 100ms
+        @+0ms       c1 -> n2  put k4 15
+        @+0ms       c2 -> n2  put k4 23
+        @1047003us  crash n2
+        @1093ms     restart n3
+        @1275725us  echo n3 -> n1";
+    let config = crate::targets::raft_config("raft-rs-batches", Config::default());
+    let config = Config { max_sync_delay: None, ..config.expect("it is listed") };
+    let trace = run_with(text, config, Recording::default());
+    assert_eq!((failures(&trace, 3), has_settled(&trace)), (vec![], true));
+}
+
+#[test]
 fn acknowledged_writes_survive_a_power_loss_of_all_nodes() {
     let trace = run("nodes 3  survives power-loss
         @elected        c0 -> leader  put k1 81

@@ -24,9 +24,17 @@ pub(super) struct PendingWrites {
     sync_scheduled: bool,
 }
 
+impl PendingWrites {
+    /// The lowest index of an entry that waits for its sync.
+    pub(super) fn first_index(&self) -> Option<u64> {
+        self.waiting.iter().filter_map(|write| write.first_index).min()
+    }
+}
+
 /// The remaining work for a `Ready`, to be done once it is durable.
 struct PendingWrite {
     number: u64,
+    first_index: Option<u64>,
     must_sync: bool,
     snapshot: Snapshot,
     written: Written,
@@ -62,13 +70,14 @@ impl Server {
     /// Writes a `Ready` to the disk and to the store that the library reads.
     fn write_async(&mut self, ready: &mut Ready, io: &mut Io<Self>) -> PendingWrite {
         let number = ready.number();
+        let first_index = ready.entries().first().map(|entry| entry.index);
         let must_sync = self.must_sync(ready);
         let (written, snapshot) = (self.write_ready(ready, io), ready.snapshot().clone());
         let mut messages = ready.take_persisted_messages();
         if !self.hooks.answers_await_sync() {
             self.send(std::mem::take(&mut messages), io);
         }
-        PendingWrite { number, must_sync, snapshot, written, messages }
+        PendingWrite { number, first_index, must_sync, snapshot, written, messages }
     }
 
     /// Completes a write at once if it needs no sync; otherwise schedules one. There are two cases

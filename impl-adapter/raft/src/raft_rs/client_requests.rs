@@ -5,6 +5,7 @@
 //! it will never be applied, so the client gets a refusal.
 
 use super::Server;
+use super::rules::Input;
 use crate::Timer;
 use crate::hooks::Hooks;
 use crate::state_machine::{ApplyResult, Command};
@@ -20,7 +21,10 @@ impl Server {
         if self.hooks.requires_all_voters() && self.leads() && self.has_silent_member() {
             return;
         }
-        if self.raft.propose(Vec::new(), command.encode()).is_err() {
+        let step = self.begin_step(|| Input::call(MessageType::MsgPropose, 0));
+        let is_dropped = self.raft.propose(Vec::new(), command.encode()).is_err();
+        self.end_step(step, io);
+        if is_dropped {
             // The write was neither appended nor forwarded, so it will never be applied.
             if self.hooks.refuses_dropped() {
                 io.refused(id);

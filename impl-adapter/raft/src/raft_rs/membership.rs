@@ -10,6 +10,7 @@
 //! acts on the change, and before others rely on it.
 
 use super::Server;
+use super::rules::Input;
 use crate::hooks::Hooks;
 use ::raft::Ready;
 use ::raft::eraftpb::{
@@ -26,7 +27,7 @@ impl Server {
         &mut self,
         name: &str,
         argument: u64,
-        io: &Io<Self>,
+        io: &mut Io<Self>,
     ) -> bool {
         let nodes = io.peers().len() as u64 + 1;
         let state = self.raft.raft.prs().conf().to_conf_state();
@@ -39,7 +40,12 @@ impl Server {
             return true;
         }
         match name {
-            "transfer" => self.raft.transfer_leader(node_argument(argument, nodes)),
+            "transfer" => {
+                let target = node_argument(argument, nodes);
+                let step = self.begin_step(|| Input::call(MessageType::MsgTransferLeader, target));
+                self.raft.transfer_leader(target);
+                self.end_step(step, io);
+            }
             "priority" => self.raft.set_priority(argument as i64),
             // The library requires its caller to check that a node without a vote doesn't campaign.
             "campaign" => {
