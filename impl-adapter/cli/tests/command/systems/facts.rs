@@ -181,6 +181,11 @@ fn members_are_judged_by_the_limits_of_the_file() {
     replay(&target(keys, &joins), steps, 0, "passed");
     let expels = format!("{joins}; sleep 2; [ $1 = 2 ] || {}", believes("down"));
     replay(&target(keys, &expels), steps, 1, "a live member was declared down");
+    let suspects = format!("{joins}; sleep 2; [ $1 = 2 ] || {}", believes("suspect"));
+    replay(&target(keys, &suspects), steps, 0, "passed");
+    let probes = keys.replace(" }", ", indirect-probes = 1 }");
+    replay(&target(&probes, &joins), steps, 0, "passed");
+    replay(&target(&probes, &suspects), steps, 1, "though it was up, and reachable directly");
     // These lines may be late.
     replay(
         &target(keys, &expels.replace("fact exact; ", "")),
