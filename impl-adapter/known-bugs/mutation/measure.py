@@ -36,8 +36,8 @@ class Library:
     name: str
     version: str
     files: str
-    # They share the time of a mutant equally.
-    targets: str
+    # The arguments of each search. They share the time of a mutant equally.
+    targets: list[str]
     # Number of mutants, from the lowest hash, whose survivors were known when rules and adapters were last changed.
     tuned_on: int
     sample_size: int
@@ -49,19 +49,26 @@ LIBRARIES: list[Library] = [
         "0.7.0",
         "raft.rs raft_log.rs log_unstable.rs raw_node.rs read_only.rs tracker.rs tracker/progress.rs "
         "tracker/inflights.rs quorum/majority.rs quorum/joint.rs confchange/changer.rs confchange/restore.rs",
-        "raft-rs-all raft-rs-compacts raft-rs-plain raft-rs-tight",
-        tuned_on=242,
-        sample_size=60,
+        ["raft-rs-all", "raft-rs-batches", "raft-rs-compacts", "raft-rs-plain", "raft-rs-tight"],
+        tuned_on=302,
+        sample_size=80,
     ),
-    Library("foca", "2.0.0", "lib.rs member.rs probe.rs broadcast.rs", "foca foca-grows", tuned_on=58, sample_size=45),
+    Library(
+        "foca",
+        "2.0.0",
+        "lib.rs member.rs probe.rs broadcast.rs",
+        ["foca-five", "foca-grows", "foca"],
+        tuned_on=183,
+        sample_size=80,
+    ),
     Library(
         "omnipaxos",
         "0.2.4",
         "ballot_leader_election.rs sequence_paxos/mod.rs sequence_paxos/leader.rs sequence_paxos/follower.rs "
         "storage/internal_storage.rs util.rs",
-        "omnipaxos",
-        tuned_on=100,
-        sample_size=60,
+        ["omnipaxos", "omnipaxos --nodes=5"],
+        tuned_on=160,
+        sample_size=80,
     ),
 ]
 
@@ -113,7 +120,7 @@ def cpu_seconds_of(process: int) -> float:
 
 def search(mutant: str, target: str, limit: float) -> Search:
     """Searches until the first failure, which is not shrunk, or until the CPU time is over."""
-    command = ["prlimit", f"--as={MEMORY_MAX}", "--core=0", str(COPIES / "schism"), "check", target,
+    command = ["prlimit", f"--as={MEMORY_MAX}", "--core=0", str(COPIES / "schism"), "check", *target.split(),
                "--cases=100000000", "--seed=1", "--jobs=1", "--no-save"]
     environment = os.environ | {"MUTANT": mutant, "SCHISM_CASE_TIMEOUT": f"{CASE_SECONDS}s"}
     with tempfile.TemporaryDirectory() as folder, (Path(folder) / "output").open("w+") as output:
@@ -140,9 +147,9 @@ def search(mutant: str, target: str, limit: float) -> Search:
 def reached_mutants(library: Library, seconds: float) -> dict[str, set[str]]:
     """For each target, the mutants that would change a decision. With the others, a search is that of the library."""
     reached = {}
-    for target in library.targets.split():
+    for target in library.targets:
         # Printing slows this search a little, and it must run at least the cases of the later ones.
-        result = search("none", target, 1.5 * seconds / len(library.targets.split()))
+        result = search("none", target, 1.5 * seconds / len(library.targets))
         if result.outcome != "passed":
             sys.exit(f"error: {target} does not pass without a mutant:\n{result.messages}")
         reached[target] = set(re.findall(r"^reached (\S+)", result.messages, re.MULTILINE))
