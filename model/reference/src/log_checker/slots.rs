@@ -10,7 +10,7 @@ use super::node_log::EntryId;
 use super::persistent::{GrowableList, ListKind};
 use super::programs::may_be_equal;
 use crate::clause::{CheckResult, Clause, Contradiction};
-use crate::fact::{Entry, FactRecord};
+use crate::fact::{Entry, Fact, FactRecord};
 use crate::protocol::Protocol;
 use schism_history::id::NodeId;
 use schism_history::time::Time;
@@ -184,8 +184,8 @@ impl<K: ListKind> LogChecker<K> {
         entry: Entry,
     ) -> Result<EntryId, Box<crate::Refusal>> {
         let found = self.entries.find(slot, entry.term);
-        if let Some(id) = found.filter(|id| !self.has_value(*id, entry.digest) && !self.is_fenced())
-        {
+        let is_own_slot = self.is_fenced() && matches!(record.fact, Fact::Accepted { .. });
+        if let Some(id) = found.filter(|id| !self.has_value(*id, entry.digest) && !is_own_slot) {
             self.skipped.refuse(Clause::OneValueInAnEpoch, record, self.acceptance(slot, id))?;
         }
         self.check_against_choice(record, slot, entry)?;

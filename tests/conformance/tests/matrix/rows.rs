@@ -329,7 +329,7 @@ rows! {
     replaced_value: "a later epoch replaces a chosen value", [Reports(Story::ReplacedValue)], STORY => Failure("was chosen for slot 2");
     disjoint_quorums: "quorums need not intersect", [Reports(Story::DisjointQuorums)], STORY => Failure("miss a chosen value");
     early_join: "a lagging replica counts as in sync", [Reports(Story::EarlyJoin)], EXACT_STORY => Failure("without a committed entry");
-    shared_token: "two owners get one token", [Reports(Story::SharedToken)], STORY => Failure("owner with token 5");
+    shared_token: "two owners get one token", [Reports(Story::SharedToken)], STORY => Failure("two owners of token 5");
     old_token: "a store takes an old token", [Reports(Story::OldToken)], STORY => Failure("slot 2 in epoch 4");
     ignored_request: "the administrator is ignored", [IgnoresAdministrator], ADMIN_REQUEST => Failure("never carried out");
     ignored_reads: "followers ignore reads", [FollowersIgnoreReads], RUST_NODE => Failure("does not serve");
