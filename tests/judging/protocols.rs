@@ -19,7 +19,7 @@ impl Behaviour for Scripted {
             (Event::Request { id, .. }, _) => io.ok(id, None),
             (Event::Timer(step), None) => io.record_fact(self.script[step as usize].2),
             (Event::Timer(step), Some(it)) => {
-                io.group(it).record_fact(self.script[step as usize].2)
+                io.group(it).record_fact(self.script[step as usize].2);
             }
             _ => {}
         }
@@ -41,7 +41,7 @@ fn result(
         }
         Store::new(Scripted { script: script.clone(), group })
     });
-    let check = protocol.into_iter().fold(check, |check, it| check.protocol(it));
+    let check = protocol.into_iter().fold(check, schism::Check::protocol);
     let text = format!(
         "nodes 3 quiet linger 3s survives crashes clocks hurry; @0ms c0 -> n1 get k1; {steps}"
     );
