@@ -63,6 +63,8 @@ pub struct Raft {
     ballot: Ballot,
     log: Log,
     commit: u64,
+    /// The commit index that waits for the disk before it is reported.
+    unreported_commit: Option<u64>,
     snapshot: Snapshot,
     /// How many entries before a snapshot stay in the log.
     trailing: u64,
@@ -102,6 +104,7 @@ impl Raft {
             ballot: from.ballot,
             log: from.log,
             commit: from.snapshot.index,
+            unreported_commit: None,
             snapshot: from.snapshot,
             trailing,
             dice: RandomState::new(),
@@ -223,6 +226,7 @@ impl Raft {
 
     fn on_durable(&mut self, jobs: u64) {
         self.jobs_durable = jobs;
+        self.report_commit();
         let ready = self.outbox.partition_point(|(job, ..)| *job <= jobs);
         self.outbox.drain(..ready).for_each(|(_, to, message)| self.peers.send(to, message));
         if let Role::Leader(lead) = &mut self.role {
@@ -511,7 +515,7 @@ impl Raft {
         }
         eprintln!("installs snapshot {}", snapshot.index);
         self.log = Log::starting_after(snapshot.index, snapshot.term);
-        self.commit = snapshot.index;
+        (self.commit, self.unreported_commit) = (snapshot.index, None);
         self.store(Job::Install(snapshot.clone(), disk::all_records(self.ballot, &self.log)));
         let _ = self.applier.send(Apply::Restore(snapshot.clone()));
         self.snapshot = snapshot;
@@ -519,12 +523,18 @@ impl Raft {
 
     // All roles.
 
+    /// A follower's commit can rely on a term or on entries that the disk has not reported.
+    fn report_commit(&mut self) {
+        let is_due = matches!(self.role, Role::Leader(_)) || self.jobs_durable == self.jobs_sent;
+        if let Some(index) = self.unreported_commit.take_if(|_| is_due) {
+            disk::report(format!(r#""committed","index":{index}"#));
+        }
+    }
+
     fn commit_to(&mut self, index: u64) {
         if index > self.commit {
-            // A follower's commit can rely on a term or on entries that the disk has not reported.
-            if matches!(self.role, Role::Leader(_)) || self.jobs_durable == self.jobs_sent {
-                disk::report(format!(r#""committed","index":{index}"#));
-            }
+            self.unreported_commit = Some(index);
+            self.report_commit();
             let entries = self.log.after(self.commit)[..(index - self.commit) as usize].to_vec();
             let _ = self.applier.send(Apply::Entries { first: self.commit + 1, entries });
             self.commit = index;
