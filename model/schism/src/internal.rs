@@ -19,6 +19,7 @@ pub use crate::engine::subject::coverage_model::CoverageModel;
 pub use crate::engine::subject::hunt_result::{Finding, HuntResult};
 pub use crate::engine::subject::inspect::{SourceFiles, Sources};
 pub use crate::engine::subject::runner::{External, Runner};
+pub use crate::engine::subject::timings::{RunPhase, end_phase};
 pub use crate::engine::subject::watched_system::{ProgramTraits, WatchedCode, Watcher};
 pub use crate::engine::subject::{ScheduleSource, Subject};
 pub use schism_report::explain::SuggestedCommand;

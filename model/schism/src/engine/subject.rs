@@ -19,7 +19,7 @@ pub(crate) mod runs;
 pub(crate) mod simulation;
 mod suspicions;
 pub(crate) mod tested_programs;
-mod timings;
+pub(crate) mod timings;
 pub(crate) mod violations;
 pub(crate) mod watched_system;
 

@@ -55,6 +55,7 @@ fn a_fix_after_a_quick_report_needs_forty_neighbours() {
     let (_, later) = report.split_once("schedule passes; running 2 similar ones").expect(&report);
     // The third run is that of the regression test, whose variations have passed already.
     assert!(result["neighbours"] == 2 && later.matches(" virtual s and ").count() == 3, "{report}");
+    assert_eq!(later.matches(" s (setup ").count(), 3, "{report}");
 }
 
 /// After a restart, it refuses writes. With `FLOODS`, it also exchanges datagrams with the other node for ever.

@@ -31,7 +31,7 @@ use crate::processes::operator_protocol::{
 };
 use backups::Restored;
 use schism::history::{Moment, Operation};
-use schism::internal::Stopwatch;
+use schism::internal::{RunPhase, Stopwatch, end_phase};
 use schism::seed::{Draws, Seed};
 use schism::{ClientId, Event, Io, Node, NodeId, RequestId, Schedule, Time};
 use schism_core::campaign::is_cancelled;
@@ -751,11 +751,13 @@ impl Harness<Server> for SystemHarness {
         if self.options.forgets_data {
             run.save_files();
         }
+        end_phase(RunPhase::SetUp, run.now());
         let state = &mut *self.state.borrow_mut();
         (state.operator.offset, state.operator.calls) = (run.now().since(Time::ZERO), 0);
     }
 
     fn quiesce(&self, run: &mut ServerRun<'_, '_>) {
+        end_phase(RunPhase::Steps, run.now());
         let reads = self.restored.as_ref().map(|restored| restored.reads.clone());
         let now = self.uptime(run);
         self.state.borrow_mut().restarts.end_faults(now);
