@@ -25,8 +25,8 @@ use schism_search::identity::Identity;
 use std::time::Duration;
 
 const SCREENING: Repetitions = Repetitions { count: REPETITIONS_MIN, wait: TRAFFIC_IDLE };
-/// Most heaps and caches stop growing within these repetitions.
-const SECOND_SCREENING: Repetitions = Repetitions { count: LEAK_REPETITIONS, ..SCREENING };
+/// The repetitions of the further screenings. Most heaps and caches stop growing within the first.
+const LONGER_SCREENINGS: [usize; 3] = [LEAK_REPETITIONS, 2 * LEAK_REPETITIONS, POOL_REPETITIONS];
 /// Keep-alive timeouts of five minutes expire within this wait.
 const LEAK_TRIAL: Repetitions =
     Repetitions { count: POOL_REPETITIONS, wait: Duration::from_secs(330) };
@@ -218,15 +218,19 @@ fn run_until_conclusive(
     if suspects(&last, false) {
         last = run(TRAFFIC_TRIAL);
     }
-    if may_leak && last.2 == RunVerdict::Held {
-        let screened = run(SECOND_SCREENING);
-        if suspects(&screened, true) {
-            return run(LEAK_TRIAL);
-        } else if last.1.remarks.warnings.is_empty() || screened.2 != RunVerdict::Held {
-            return screened;
-        }
+    if !may_leak || last.2 != RunVerdict::Held {
+        return last;
     }
-    last
+    // A leak grows in each repetition, so the first one without growth ends the suspicion.
+    let mut screenings =
+        LONGER_SCREENINGS.into_iter().map(|count| run(Repetitions { count, ..SCREENING }));
+    match screenings.find(|screened| !suspects(screened, true)) {
+        None => run(LEAK_TRIAL),
+        Some(screened) if last.1.remarks.warnings.is_empty() || screened.2 != RunVerdict::Held => {
+            screened
+        }
+        Some(_) => last,
+    }
 }
 
 fn trial_schedule(
