@@ -21,7 +21,7 @@ use schism_history::verdict::{Failure, Violation};
 use schism_recording::account::DENIED_CONTROL;
 use schism_recording::behaviour::{Account, ControlResult, Entry, Topic};
 use schism_recording::observation::observe;
-use schism_recording::trace::Trace;
+use schism_recording::trace::{End, Trace};
 use schism_recording::warning_tally::WarningSummary;
 use schism_search::any_node::{AnyNode, AnyOp, AnySpec};
 use schism_search::counterexample::Tally;
@@ -83,7 +83,7 @@ fn run_until_noticed(
     for number in 0..count {
         let schedule = control_schedule(engine, parts, seed, number);
         let run = |schedule: &Schedule<AnyOp>| match subject
-            .watch_trial(&engine.settings, || subject.run_and_judge(schedule))
+            .watch_trial(&engine.settings, || run_until_settled(&subject, schedule))
         {
             Ok(_) if is_cancelled() => (ControlResult::Undecided, "the time ran out".to_owned()),
             Ok((trace, verdict)) => judge_control(&subject, (schedule, &trace), verdict, account),
@@ -103,6 +103,24 @@ fn run_until_noticed(
         if result != ControlResult::Unnoticed {
             return;
         }
+    }
+}
+
+/// No wait brings back what all services have forgotten. So a check that fails in a recovered cluster needs none of the
+/// time that a case gets to outlast long timeouts.
+fn run_until_settled(
+    subject: &Subject<AnyNode>,
+    schedule: &Schedule<AnyOp>,
+) -> (Trace<AnyNode>, RunVerdict) {
+    let mut shorter = schedule.clone();
+    shorter.timing.settle = schedule.timing.settle.min(subject.shape.timing.settle);
+    let (trace, verdict) = subject.run_and_judge(&shorter);
+    let is_noticed = matches!(trace.end, End::Settled { .. })
+        && matches!(&verdict, RunVerdict::Broken(found) if is_of_check(&found.failure));
+    if is_noticed || shorter == *schedule {
+        (trace, verdict)
+    } else {
+        subject.run_and_judge(schedule)
     }
 }
 
