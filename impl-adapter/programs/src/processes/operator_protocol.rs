@@ -127,6 +127,7 @@ pub(in crate::processes) enum Stage {
     },
     Quiesce {
         idle: Option<Duration>,
+        compares_data: bool,
     },
     /// The reads that show what a backup has restored.
     Read(Vec<String>),

@@ -26,6 +26,8 @@ pub struct RunOptions {
     pub records_machines: bool,
     /// Whether the trace lists the injection points of the run.
     pub lists_points: bool,
+    /// Whether the run only shows what its steps do. Nothing judges it, so the data of the nodes is not compared.
+    pub is_only_observed: bool,
     /// Whether this is a control case: after the last step, the services forget all that they stored since the setup.
     pub forgets_data: bool,
     /// The time that a program gets beyond its grace period, to show whether its shutdown ever ends.

@@ -63,6 +63,8 @@ struct SimulatedHosts {
     handled: u64,
     /// Whether a node is being started, which the steps wait for.
     is_starting: bool,
+    /// Whether the quiesce phase compares the digests of the nodes.
+    compares_data: bool,
     /// The content of the last [`Notice::Progress`].
     progress: (u64, bool),
     /// The operations whose outcomes the simulator lacks, with their answers.
@@ -255,6 +257,7 @@ impl SimulatedCluster {
             stages: VecDeque::new(),
             handled: 0,
             is_starting: false,
+            compares_data: true,
             progress: (0, false),
             open: BTreeMap::new(),
         };
@@ -323,12 +326,12 @@ impl SimulatedCluster {
                     Notice::Recovered(self.present().filter(is_ready).map(|it| it.0).collect())
                         .send();
                 }
-                Some(Stage::Quiesce { idle }) if !self.system.has_client() => {
+                Some(Stage::Quiesce { idle, .. }) if !self.system.has_client() => {
                     self.settle_without_clients(idle).await?;
                     break;
                 }
-                Some(Stage::Quiesce { idle }) => {
-                    self.state.idle = idle;
+                Some(Stage::Quiesce { idle, compares_data }) => {
+                    (self.state.idle, self.hosts.compares_data) = (idle, compares_data);
                     self.end_writers();
                     self.finish_upgrade_jobs().await?;
                     quiesce(self).await?;
@@ -688,6 +691,9 @@ impl Backend for SimulatedCluster {
     fn apply_links(&mut self) {}
 
     async fn inspect_data(&mut self, _: usize) -> Result<Option<usize>> {
-        self.inspect_replicas().await.map(|()| None)
+        if self.hosts.compares_data {
+            self.inspect_replicas().await?;
+        }
+        Ok(None)
     }
 }

@@ -772,7 +772,8 @@ impl Harness<Server> for SystemHarness {
         if reads.is_none() {
             self.await_followers(run);
         }
-        let stage = reads.map_or(Stage::Quiesce { idle: run.schedule().header.idle }, Stage::Read);
+        let (idle, compares_data) = (run.schedule().header.idle, !self.options.is_only_observed);
+        let stage = reads.map_or(Stage::Quiesce { idle, compares_data }, Stage::Read);
         self.run_until(run, Some(stage), Progress::Finished);
         self.await_agreement(run);
         if self.begins_unformed && matches!(self.state.borrow().end, Some(End::Settled { .. })) {

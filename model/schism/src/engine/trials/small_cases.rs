@@ -130,6 +130,7 @@ pub(crate) fn listing_points(subject: &Subject<AnyNode>) -> Subject<AnyNode> {
 fn observe(engine: &Engine, schedule: &Schedule<AnyOp>, events_max: Option<u64>) -> ObservedRun {
     let mut subject = listing_points(&engine.subject);
     subject.events_max = events_max;
+    subject.options.is_only_observed = true;
     // The cases continue from the same snapshot.
     subject.options.has_probes = engine.runner().watcher().is_some_and(|it| it.has_probes());
     let trace = subject.run(schedule, Recording::default());
