@@ -273,12 +273,17 @@ impl<T> Queue<T> {
     }
 
     /// All queued events, with their times and insertion numbers, in no particular order.
-    pub(crate) fn waiting(&self) -> Vec<(Time, u64, &T)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Time, u64, &T)> {
         let lanes = self.lanes.iter().flatten().map(|(at, number, event)| (*at, *number, event));
         let heap = self.heap.iter().filter_map(|Reverse((at, number, slot))| {
             self.parked[*slot].as_ref().map(|event| (*at, *number, event))
         });
-        let all: Vec<_> = lanes.chain(heap).collect();
+        lanes.chain(heap)
+    }
+
+    /// The same as a list.
+    pub(crate) fn waiting(&self) -> Vec<(Time, u64, &T)> {
+        let all: Vec<_> = self.iter().collect();
         invariant!(all.len() == self.len(), "an entry of the heap has no event");
         all
     }
@@ -334,7 +339,7 @@ impl<T> Queue<T> {
         }
     }
 
-    fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.lanes.iter().map(VecDeque::len).sum::<usize>() + self.heap.len()
     }
 

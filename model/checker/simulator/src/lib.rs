@@ -79,6 +79,7 @@ mod program_facts;
 mod programs;
 mod quiesce;
 mod quiesce_steps;
+mod quiet_time;
 mod quorum;
 mod run_state;
 mod run_step;

@@ -31,6 +31,9 @@ pub trait Operator<N: Node>: Inspector<N> {
     /// Whether requests, faults and the quiesce phase have to wait, as for the replacement of a leader.
     fn is_busy(&self) -> bool;
 
+    /// The least time that a message takes between any two machines.
+    fn latency_min(&self) -> Duration;
+
     /// Whether a message carries data for a client that waits. A crash point can lie before it.
     fn is_answer(&self, message: &N::Message) -> bool;
 
@@ -307,31 +310,6 @@ impl<N: Node> Simulator<'_, N> {
         let is_awaited =
             self.plan.awaits_answer() && (operator.has_open_test() || has_open_request());
         (step.filter(|_| may_run), quiesce.filter(|_| !is_busy && !is_awaited))
-    }
-
-    /// Tells the node of an event for how long nothing else happens, so that its machine can run ahead.
-    #[cold]
-    pub(super) fn announce_quiet_time(
-        &mut self,
-        event: &QueuedEvent<N>,
-        deadlines: [Option<Time>; 2],
-    ) {
-        let node = match event {
-            QueuedEvent::Timer { node, .. } => *node,
-            QueuedEvent::Deliver(message) => message.to,
-            _ => return,
-        };
-        let others = deadlines.into_iter().chain([self.queue.next().map(|next| next.at)]);
-        let Some(until) = others.flatten().min() else { return };
-        // These faults delay its timers, or end it at one of them.
-        if let Some(process) = self.processes.get_mut(node.index())
-            && process.slow_node.is_none()
-            && process.pending_crash.is_none()
-            && !process.clock.has_changed_speed()
-        {
-            let reading = process.clock.reading_at(until);
-            process.io.host.quiet_until = Time(reading.0.saturating_sub(process.io.jumped));
-        }
     }
 
     /// Whether a message is for the operator.

@@ -3,6 +3,7 @@
 use super::{ServerRun, SystemHarness, Transit};
 use crate::processes::action_state::admit_action;
 use crate::processes::operator_protocol::Order;
+use crate::processes::simulated::LATENCY;
 use crate::processes::simulated::server::{Message, Server};
 use schism::seed::Seed;
 use schism::{NodeId, Time};
@@ -11,6 +12,7 @@ use schism_core::fault::{ActionTraits, OperatorStep, Standing};
 use schism_linux_node::packet;
 use schism_recording::trace::End;
 use schism_simulator::Operator;
+use std::time::Duration;
 
 impl Operator<Server> for SystemHarness {
     fn receive(&self, from: NodeId, message: Message, now: Time) {
@@ -69,6 +71,10 @@ impl Operator<Server> for SystemHarness {
     fn is_busy(&self) -> bool {
         let state = self.state.borrow();
         state.orders.is_busy || state.orders.handled < state.orders.sent
+    }
+
+    fn latency_min(&self) -> Duration {
+        LATENCY.min(self.header.timing.latency)
     }
 
     fn is_answer(&self, message: &Message) -> bool {
