@@ -217,7 +217,9 @@ pub struct CaseSource<'a, Op> {
 
 impl<'a, Op> CaseSource<'a, Op> {
     /// The source for simulated nodes of which nothing else is known.
-    fn of_spec<S: Spec<Op = Op>>(operations: &'a OperationSet<Op>) -> CaseSource<'a, Op> {
+    pub(crate) fn of_spec<S: Spec<Op = Op>>(
+        operations: &'a OperationSet<Op>,
+    ) -> CaseSource<'a, Op> {
         CaseSource {
             operations,
             generate: &S::generate,

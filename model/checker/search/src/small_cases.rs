@@ -1,6 +1,7 @@
 //! Enumerates the *small cases* of a search, as a model checker explores a bounded space: smallest first.
 //!
-//! A few short runs without faults show the injection points of a system. *Level 1* is each fault at each point.
+//! A few short runs without faults show the injection points of a system. *Level 1* is each fault at each point,
+//! and the rows of a [covering design](covering) over kinds of request, long faults and settings.
 //! *Level 2* is each ordered pair of faults: first with an ending or on the same node or link, and then at the new points
 //! that the first fault reveals. The idea follows lineage-driven fault injection (Alvaro and others, SIGMOD 2015), Filibuster
 //! (Meiklejohn and others, SoCC 2021), ALICE (Pillai and others, OSDI 2014) and the bounds of CHESS (Musuvathi and
@@ -11,6 +12,7 @@
 mod base_runs;
 mod catch_up;
 mod cluster;
+mod covering;
 mod discoveries;
 mod injection_name;
 mod injections;
@@ -26,6 +28,7 @@ use crate::generate::whole_system::{SystemParts, step_at_start};
 use crate::generate::{CaseSource, CaseStyle, Shape};
 use base_runs::{BaseRuns, Point, make_base_runs, points_of};
 use cluster::{Cluster, node_of};
+use covering::Design;
 pub use discoveries::{Candidate, Discoveries, List};
 use injection_name::Name;
 use injections::{Injection, Table};
@@ -112,6 +115,8 @@ pub struct Progress {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Member {
     Single(u32),
+    /// A single fault of the [`Design`].
+    Row(u32),
     /// The second fault is one of [`Enumeration::second_faults`].
     Pair {
         first: u32,
@@ -138,7 +143,10 @@ pub struct Plan {
 
 impl Plan {
     pub const fn is_single(&self) -> bool {
-        matches!(self.member, Member::Single(_) | Member::Discovered { is_single: true })
+        matches!(
+            self.member,
+            Member::Single(_) | Member::Row(_) | Member::Discovered { is_single: true }
+        )
     }
 
     /// The counts for one run. A fault that had no effect, or that came at another time than its point, covers nothing.
@@ -173,7 +181,8 @@ pub struct Enumeration<Op> {
     /// Level 1, and the faults that can follow each of these on a node.
     singles: Vec<Injection>,
     second_faults: Vec<Injection>,
-    /// Level 1 with the early pairs.
+    design: Design<Op>,
+    /// Level 1 with the early pairs and the rows of the design.
     first_level: Vec<Member>,
     /// The other pairs on one node or link, each with its rank. Many searches end before they need these in order.
     pairs: Vec<(usize, Member)>,
@@ -195,6 +204,7 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
             final_commands: survey.parts.commands(TestKind::is_final),
             has_drivers: !survey.parts.commands(TestKind::is_driver).is_empty(),
             new_points: singles.iter().map(|_| OnceLock::new()).collect(),
+            design: Design::new(survey, &cluster, (&runs, &singles)),
             second_faults: Vec::new(),
             first_level: Vec::new(),
             pairs: Vec::new(),
@@ -215,6 +225,9 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
         for (index, (_, pair)) in early.into_iter().enumerate() {
             first_level.insert((1 + index * EARLY_PAIR_EVERY).min(first_level.len()), pair);
         }
+        for (row, position) in (0..).zip(all.design.positions()) {
+            first_level.insert(position.min(first_level.len()), Member::Row(row));
+        }
         (all.first_level, all.pairs) = (first_level, pairs);
         all
     }
@@ -231,6 +244,11 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
     /// The number of cases before the rest of level 2.
     pub const fn first_level_len(&self) -> u64 {
         self.first_level.len() as u64
+    }
+
+    /// The number of those that are rows of the covering design.
+    pub const fn design_len(&self) -> u64 {
+        self.design.len() as u64
     }
 
     /// The number of cases, as far as the runs so far have revealed them. It is an upper bound once level 2 reaches those.
@@ -426,7 +444,14 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
                     .unwrap_or_else(|| Member::Revealed((position - pairs) as u32))
             }
         };
-        let (schedule, plan) = self.write(member, index);
+        let (schedule, plan) = match member {
+            Member::Row(row) => {
+                let mut script = self.design.write(&self.cluster, row as usize, run);
+                script.seed_commands(index);
+                self.finish(script, member, index)
+            }
+            _ => self.write(member, index),
+        };
         let name = if plan.is_single() { "single fault" } else { "pair of faults" };
         let mut case = Case { plan: Some(plan), ..Case::new(schedule, name) };
         if let Member::WithEnding(_, ending) = member {
@@ -455,7 +480,7 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
                 let outages = ending.outages(&self.cluster.shape, first.affected_node());
                 has_kind(first) && outages.iter().all(|(_, kind)| kinds.contains(kind))
             }
-            Member::Revealed(_) | Member::Discovered { .. } => false,
+            Member::Row(_) | Member::Revealed(_) | Member::Discovered { .. } => false,
         };
         let members = self
             .first_level
@@ -473,7 +498,7 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
             | Member::Pair { first, .. }
             | Member::WithEnding(first, _)
             | Member::WithRetry(first) => first,
-            Member::Discovered { .. } => unreachable!("it is in no list of the enumeration"),
+            Member::Row(_) | Member::Discovered { .. } => unreachable!("it has a list of its own"),
             Member::Revealed(index) => revealed(index).0,
         } as usize];
         let mut script = Script::new(&self.cluster, &self.runs.bases[first.base]);
@@ -524,7 +549,7 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
 
     /// The size of the space. Pairs at new points count as far as the runs so far have revealed them.
     pub fn totals(&self) -> SmallCaseCoverage {
-        let singles = self.singles.len();
+        let singles = self.singles.len() + self.design.len();
         let revealed = self.revealed.get().map_or_else(|| self.list_revealed().len(), Vec::len);
         let level =
             |total: usize| LevelCoverage { total: total as u64, ..LevelCoverage::default() };

@@ -2,9 +2,10 @@
 
 use super::base_runs::{Base, LATER_REQUESTS, step_of};
 use super::cluster::{Cluster, node_of};
+use super::covering::{POINTS_PER_ROW, Variant};
 use super::injections::{Injection, OVERTAKERS, READ_INTERVALS, THREAD_DELAY};
 use super::lengths::Span;
-use super::workload::Work;
+use super::workload::{Requests, Work};
 use crate::generate::Routing;
 use crate::generate::endings::{Ending, Move};
 use crate::generate::episodes::set_duration;
@@ -18,6 +19,8 @@ use std::time::Duration;
 const AT_ONCE: When = When::After(Duration::ZERO);
 /// The time between steps that do not wait for each other.
 const NEXT: When = When::After(Duration::from_millis(1));
+/// The time between requests that are to arrive together.
+const INSTANT: Duration = Duration::from_micros(1);
 /// Maximum number of nodes that get a conflicting write, and the read after it.
 const WRITERS_MAX: usize = 2;
 const READERS_MAX: usize = 3;
@@ -38,8 +41,6 @@ pub(super) struct Script<'a, Op> {
     unrelated: std::slice::Iter<'a, Work<Op>>,
     /// The writes that a fault has met, each as the read that shows it, with its client and its node.
     own_reads: Vec<(Work<Op>, u32, Target)>,
-    /// The number of requests that do not count against the limit of a case.
-    extra_requests: u32,
 }
 
 impl<'a, Op: Clone> Script<'a, Op> {
@@ -55,7 +56,6 @@ impl<'a, Op: Clone> Script<'a, Op> {
             conflicts,
             unrelated,
             own_reads: Vec::new(),
-            extra_requests: 0,
         }
     }
 
@@ -78,6 +78,97 @@ impl<'a, Op: Clone> Script<'a, Op> {
         }
         self.end(fault);
         self.ask_returned_node(fault);
+    }
+
+    /// Adds a long fault that a write and each kind of read meet. No step waits for a response, so the fault ends at about
+    /// the same time whatever the kind and the variant of the write.
+    pub(super) fn meet_fault(&mut self, fault: &Injection, all: &Requests<Op>, variant: Variant) {
+        let lengths = &self.cluster.lengths;
+        let (first, later) = (&all.writes[0], &all.writes[1..]);
+        let (near, far) = (self.nearest_server(fault), self.other_servers(&fault.victim).remove(0));
+        let is_up = !fault.is_down() || near != fault.victim;
+        let to = if variant.is_near && is_up { self.nearest_writer(fault) } else { far.clone() };
+        self.when = fault.when;
+        self.send_then_wait(first.preparation.as_ref(), (0, &self.base.server), lengths.rest);
+        // These reads fill the caches of the node.
+        self.send_reads(all, (1, &near), lengths.soon);
+        let load = if variant.is_busy { &all.load[..] } else { &[] };
+        let lead = if self.cluster.focus.holds_elections { lengths.recovery } else { lengths.soon };
+        // If no other node could take the requests, they come just before the fault.
+        let is_alone = self.stops_only_server(fault);
+        let span = lengths.of(fault.span);
+        if !is_alone {
+            let writes = (1 + load.len() + POINTS_PER_ROW) as u32;
+            self.begin(fault, lead + lengths.soon * writes + lengths.recovery);
+            self.when = When::After(lead);
+        }
+        self.send_then_wait((!variant.is_late).then_some(&first.work), (0, &to), lengths.soon);
+        load.iter().for_each(|it| self.send_then_wait(Some(it), (2, &far), lengths.soon));
+        for write in later {
+            self.send_then_wait(write.preparation.as_ref(), (0, &far), lengths.soon);
+        }
+        self.wait(if is_alone { Duration::ZERO } else { span });
+        self.send_then_wait(variant.is_late.then_some(&first.work), (0, &to), lengths.recovery);
+        // A session guarantee concerns only the client that has written.
+        self.send_reads(all, (0, &to), lengths.soon);
+        if is_alone {
+            self.begin(fault, Duration::ZERO);
+            self.when = When::After(span);
+        } else if is_up {
+            let other = if to == far { self.as_affected(&near) } else { far };
+            self.send_reads(all, (1, &other), lengths.soon);
+        }
+        self.end(fault);
+    }
+
+    /// Sends a write and each kind of read at each of these times after a fault, and reads again when all is over. The
+    /// first writes have data of their own, so the most promising times come first.
+    pub(super) fn meet_recovery(
+        &mut self,
+        fault: &Injection,
+        all: &Requests<Op>,
+        times: &[Duration],
+    ) {
+        let (near, to) =
+            (self.as_affected(&self.nearest_server(fault)), self.nearest_writer(fault));
+        let mut writes = Vec::from_iter(times.iter().zip(&all.writes[1..]));
+        writes.sort_by_key(|(time, _)| **time);
+        let mut elapsed = Duration::ZERO;
+        for (time, write) in writes {
+            let delay = time.saturating_sub(elapsed).max(INSTANT);
+            self.when = When::After(delay);
+            self.send_then_wait(Some(&write.work), (0, &to), INSTANT);
+            self.send_reads(all, (1, &near), INSTANT);
+            elapsed += delay + INSTANT * all.reads.len() as u32;
+        }
+        self.wait(self.cluster.lengths.recovery);
+        self.send_reads(all, (0, &near), INSTANT);
+    }
+
+    fn send_reads(&mut self, all: &Requests<Op>, route: (u32, &Target), time: Duration) {
+        all.reads.iter().for_each(|read| self.send_then_wait(Some(read), route, time));
+    }
+
+    /// Adds a request beyond the usual number of a case. The time passes with or without it.
+    fn send_then_wait(
+        &mut self,
+        work: Option<&Work<Op>>,
+        (client, to): (u32, &Target),
+        time: Duration,
+    ) {
+        if let Some(work) = work {
+            self.push_request(work, client, to.clone());
+            self.when = AT_ONCE;
+        }
+        self.wait(time);
+    }
+
+    /// Postpones the next step.
+    fn wait(&mut self, time: Duration) {
+        match &mut self.when {
+            When::At(at) => *at = *at + time,
+            When::After(delay) | When::On(_, delay) => *delay += time,
+        }
     }
 
     /// Gives the test commands after the base run their own random choices. Otherwise all cases would share a few.
@@ -187,7 +278,7 @@ impl<'a, Op: Clone> Script<'a, Op> {
     /// Sends requests at once, each from another client. Only one serial test command can run at a time.
     fn send_crowd(&mut self, works: &[&Work<Op>]) {
         for (client, work) in (0..).zip(works.iter().take(CROWD)) {
-            let when = std::mem::replace(&mut self.when, When::After(Duration::from_micros(1)));
+            let when = std::mem::replace(&mut self.when, When::After(INSTANT));
             self.steps.push(step_of(when, work, (client, self.base.server.clone())));
             if matches!(work, Work::Command(it) if TestKind::of(it) != Some(TestKind::Parallel)) {
                 return;
@@ -297,19 +388,6 @@ impl<'a, Op: Clone> Script<'a, Op> {
                 self.own_reads.push((Work::Request(read), client, to));
             }
         }
-        // A real outage meets many requests, and callers count their failures. Reads overwrite no evidence.
-        let is_outage = fault.span == Span::Long && fault.is_down();
-        let cluster = self.cluster;
-        if is_outage
-            && cluster.has_kernel
-            && cluster.may_add_requests
-            && !cluster.serves(&fault.victim)
-            && !self.has_commands()
-        {
-            let reads = Vec::from_iter(self.base.workload.read.iter().cycle().take(CROWD));
-            self.send_crowd(&reads);
-            self.extra_requests += reads.len() as u32;
-        }
     }
 
     /// Reads and overwrites a value while the node that forwarded it still waits for the reply. Only then can a later
@@ -415,6 +493,15 @@ impl<'a, Op: Clone> Script<'a, Op> {
         if self.cluster.serves(&fault.victim) { &fault.victim } else { &self.base.server }.clone()
     }
 
+    /// The nearest server, unless only others accept writes.
+    fn nearest_writer(&self, fault: &Injection) -> Target {
+        let (near, writers) = (self.nearest_server(fault), &self.cluster.writers);
+        match writers.is_empty() || node_of(&near).is_none_or(|it| writers.contains(&it)) {
+            true => self.as_affected(&near),
+            false => self.base.server.clone(),
+        }
+    }
+
     /// The leader may have a successor by now.
     fn as_affected(&self, node: &Target) -> Target {
         let is_leader =
@@ -480,14 +567,16 @@ impl<'a, Op: Clone> Script<'a, Op> {
         });
         // Only a base with many writes may exceed the usual number.
         let later = if in_base > 2 { LATER_REQUESTS } else { 0 };
-        let limit = (in_base + later).max(*shape.operations.end()) + self.extra_requests;
-        let Some(work) = work.filter(|_| requests < limit) else {
-            return false;
-        };
+        let limit = (in_base + later).max(*shape.operations.end());
+        let work = work.filter(|_| requests < limit);
+        work.inspect(|work| self.push_request(work, client, to)).is_some()
+    }
+
+    fn push_request(&mut self, work: &Work<Op>, client: u32, to: Target) {
+        let shape = &self.cluster.shape;
         let own = node_of(&to).filter(|_| self.cluster.focus.routing == Routing::OwnNode);
         let client = own.map_or(client % shape.clients.max(1), |node| node.0 - 1);
         self.steps.push(step_of(std::mem::replace(&mut self.when, NEXT), work, (client, to)));
-        true
     }
 
     fn send_and_await(&mut self, work: Option<&Work<Op>>, client: u32, to: Target) {

@@ -28,8 +28,8 @@ use std::time::Duration;
 
 /// A base run of a busy system ends after this number of events.
 const BASE_EVENTS_MAX: u64 = 50_000;
-/// A system is small if its level 1 has at most this number of cases. In a larger one, small cases become rare after the
-/// first ones, so that they take little time from the search for deep bugs.
+/// A system is small if its level 1 has at most this number of cases beside the covering design. In a larger one, small
+/// cases become rare after the first ones, so that they take little time from the search for deep bugs.
 const SMALL_SYSTEM_MAX: u64 = 300;
 const DENSE_CASES_MAX: u64 = 96;
 
@@ -185,6 +185,10 @@ pub(crate) fn prepare_small_case(
     case
 }
 
+const fn is_small(cases: &Enumeration<AnyOp>) -> bool {
+    cases.first_level_len() - cases.design_len() <= SMALL_SYSTEM_MAX
+}
+
 /// The order of small and random cases in a search without a limit of cases. A guided search uses only its head.
 fn unlimited_mix(engine: &Engine, cases: &Enumeration<AnyOp>) -> Mix {
     // Most bugs of elections and logs need several faults.
@@ -194,8 +198,7 @@ fn unlimited_mix(engine: &Engine, cases: &Enumeration<AnyOp>) -> Mix {
         None => (48, 3),
     };
     let first_level = cases.first_level_len();
-    let is_small = first_level <= SMALL_SYSTEM_MAX;
-    let dense = if is_small { first_level } else { first_level.min(DENSE_CASES_MAX) };
+    let dense = if is_small(cases) { first_level } else { first_level.min(DENSE_CASES_MAX) };
     Mix {
         head: head.min(dense),
         dense,
@@ -220,11 +223,7 @@ pub(crate) fn case_limit(engine: &Engine) -> Option<u64> {
     let Some(cases) = small_cases(engine).filter(|_| has_default_limit(engine)) else {
         return Some(limit);
     };
-    let needed = if cases.first_level_len() <= SMALL_SYSTEM_MAX {
-        unlimited_mix(engine, cases).dense_length()
-    } else {
-        0
-    };
+    let needed = if is_small(cases) { unlimited_mix(engine, cases).dense_length() } else { 0 };
     Some(needed.max(limit))
 }
 
