@@ -196,9 +196,14 @@ fn check_writes<N: Node>(
     });
     let first = acknowledged.next();
     let all = writes.len();
-    // Without requests, `takes no writes` holds, but `takes writes` cannot be decided.
-    result.met = (all > 0 || !expected).then_some(first.is_some() == expected);
+    // A client sends nothing while it waits for an earlier write.
+    let waits = observation.history.operations.iter().any(|it| {
+        let spans_window = it.invoked.time <= expectation.at.time && it.completed.time > until;
+        spans_window && it.node.is_some_and(among) && !N::Spec::is_read(&it.op)
+    });
+    result.met = (all > 0 || waits && !expected).then_some(first.is_some() == expected);
     result.observed = match first {
+        _ if all == 0 && waits => "no client sent a new write, since one waited".to_owned(),
         _ if all == 0 => "no client sent a write to any of them".to_owned(),
         None => format!("none of {all} writes was acknowledged"),
         Some((position, operation)) => {

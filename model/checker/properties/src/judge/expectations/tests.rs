@@ -192,7 +192,9 @@ fn only_writes_sent_and_answered_in_time_count() {
     assert_eq!(run.expect(100, "n2 takes writes within 1s").0, Some(false));
     let nobody = "no client sent a write to any of them".to_owned();
     assert_eq!(run.expect(100, "n3 takes writes within 1s"), (None, nobody.clone()));
-    assert_eq!(run.expect(100, "n3 takes no writes for 1s"), (Some(true), nobody));
+    assert_eq!(run.expect(100, "n3 takes no writes for 1s"), (None, nobody));
+    assert_eq!(run.expect(200, "n2 takes no writes for 500ms").0, Some(true));
+    assert_eq!(run.expect(200, "n2 takes no writes for 800ms").0, None);
 }
 
 #[test]
