@@ -85,6 +85,8 @@ struct Simulated {
     prepared: Mutex<BTreeMap<Vec<String>, PreparedFiles>>,
     /// The volumes that the containers share, by the hash of a set-up or of a schedule.
     shared_volumes: Mutex<BTreeMap<u64, std::collections::BTreeSet<String>>>,
+    /// The hashes of the schedules whose final test fails after the longest pause, too.
+    failing_after_pause: Mutex<std::collections::BTreeSet<u64>>,
     /// The nodes that serve clients without faults, by the size of the cluster; `None` if it does not form.
     serving: Mutex<BTreeMap<u32, Option<Vec<u32>>>>,
 }
@@ -257,6 +259,7 @@ impl SimulatedProcesses {
             unused_ports: Mutex::default(),
             prepared: Mutex::default(),
             shared_volumes: Mutex::default(),
+            failing_after_pause: Mutex::default(),
             serving: Mutex::default(),
         };
         let versions = KernelVersion::all().map(version).map(Arc::new).collect();

@@ -28,6 +28,8 @@ pub struct RunOptions {
     pub lists_points: bool,
     /// Whether the run only shows what its steps do. Nothing judges it, so the data of the nodes is not compared.
     pub is_only_observed: bool,
+    /// Whether a final test that fails gets no further run with a pause. Its failure may then be mere lag.
+    pub omits_pauses: bool,
     /// Whether this is a control case: after the last step, the services forget all that they stored since the setup.
     pub forgets_data: bool,
     /// The time that a program gets beyond its grace period, to show whether its shutdown ever ends.

@@ -79,6 +79,7 @@ fn hide_in_remarks(remarks: &mut Remarks, secrets: &Secrets) {
         ending: EndingRemarks {
             unconverged, check_error, last_activity, waiting_threads, missed_claim, availability_notes,
             quiesced_at: _, has_forgotten_data: _, repeated_reads: _, has_uncompared_answers: _,
+            has_failed_after_pause: _,
         },
         symptoms: Symptoms {
             suspicions, slowed_computation, checked_warnings: _, suspected_warnings: _, workers: _, idle: _,

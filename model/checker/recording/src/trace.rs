@@ -177,6 +177,8 @@ pub struct EndingRemarks {
     pub quiesced_at: Option<Time>,
     /// Whether the services have forgotten their data; see `RunOptions::forgets_data`.
     pub has_forgotten_data: bool,
+    /// Whether a final test has failed, and a further run has shown that no pause before it helps.
+    pub has_failed_after_pause: bool,
     /// The reads of the quiesce phase that a later round has replaced, by their indices in the history.
     pub repeated_reads: Vec<usize>,
     /// Whether final reads of replicas differed, although that alone is no failure of these nodes.

@@ -499,9 +499,9 @@ impl<'a> ShrinkSearch<'a> {
         }
     }
 
-    /// Shrinks a costly failure whose run waits for the whole settle time. The candidates get a part of that time, and
-    /// count only once they have failed with all of it. If the result does not, an earlier candidate becomes the start,
-    /// and this returns `None`.
+    /// Shrinks a costly failure whose run waits for the whole settle time. The candidates get a part of that time and no
+    /// pause before a final test, and count only once they have failed with all of it. If the result does not, an
+    /// earlier candidate becomes the start, and this returns `None`.
     fn shrink_with_short_waits(&mut self, on_failure: OnFailure<'_>) -> Option<()> {
         let (engine, start) =
             (self.engine, self.starts.front().filter(|_| !self.budget.is_spent())?.clone());
@@ -512,13 +512,15 @@ impl<'a> ShrinkSearch<'a> {
         };
         let short = with_settle(&start.schedule, short_settle(engine, &start, &trace)?);
         on_failure(&start.schedule, &violation);
-        let mut search = ShrinkSearch::new(engine);
+        let mut hasty = engine.clone();
+        hasty.subject.options.omits_pauses = true;
+        let mut search = ShrinkSearch::new(&hasty);
         // Leave time for the run with the whole settle time.
         search.budget.reruns.reserve(|left| match engine.capabilities().is_real_time {
             true => trace.ended.time.since(Time::ZERO) * 3 / 2,
             false => left / 3,
         });
-        fails_like(engine, &short, &start.failure)?;
+        fails_like(&hasty, &short, &start.failure)?;
         search.starts.push_back(ShrinkStart { schedule: short, ..start.clone() });
         let mut candidates = Vec::new();
         search.shrink_starts(&mut |schedule, _| candidates.push(schedule.clone()));
@@ -628,6 +630,10 @@ fn short_settle(engine: &Engine, start: &ShrinkStart, trace: &Trace<AnyNode>) ->
     }
     let is_default = settle == Timing::DEFAULT.settle;
     let settle = if is_default { engine.subject.shape.timing.settle } else { settle };
+    if trace.remarks.ending.has_failed_after_pause {
+        // The test itself may need much of this time.
+        return Some(settle / 2);
+    }
     let quiesce = trace.events.iter().rfind(|event| matches!(event.kind, EventKind::Quiesce))?;
     let failover = engine.timeouts.get().and_then(|it| it.failover).unwrap_or_default();
     let claimed =

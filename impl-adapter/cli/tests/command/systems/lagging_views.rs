@@ -46,6 +46,23 @@ fn a_final_test_gets_a_pause_if_it_needs_one() {
     }
 }
 
+/// The second driver loses the data. Without it, the test fails at once too, but only because the view lags.
+#[test]
+fn shrinking_keeps_the_step_without_which_a_final_test_only_needs_a_pause() {
+    let check = format!("[ ! -e /tmp/lost ] && {} || exit 1", is_visible(2));
+    let scripts = [
+        ("tests/serial_driver_write", WRITE),
+        ("tests/serial_driver_lose", "touch /tmp/lost"),
+        ("tests/finally_a", &check),
+    ];
+    let target = Target::new(IDLE_NODE, &scripts);
+    let steps =
+        "@0ms run serial_driver_lose; @+0ms run serial_driver_write; @+0ms run serial_driver_write";
+    target.write("steps", &format!("nodes 1 quiet settle 15s; {steps}"));
+    target.expect("shrink steps --target my.toml --time virtual", 0, "run serial_driver_lose");
+    target.check("--cases 8", 1, "run serial_driver_lose");
+}
+
 #[test]
 fn a_final_test_that_would_pass_the_second_time_fails() {
     let check = "[ -e /tmp/tried ] || { touch /tmp/tried; exit 1; }";

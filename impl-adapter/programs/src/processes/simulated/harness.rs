@@ -793,7 +793,7 @@ impl Harness<Server> for SystemHarness {
         is_whole: bool,
     ) -> Option<Box<dyn Harness<Server>>> {
         let next = self.with_missing_volumes(schedule, is_whole);
-        Some(Box::new(next.or_else(|| self.with_other_pause(schedule))?))
+        Some(Box::new(next.or_else(|| self.with_other_pause(schedule, is_whole))?))
     }
 
     fn request_sent(&self, _: usize, operation: &Operation<AnySpec>) {

@@ -4,7 +4,9 @@
 //! can repair or hide a bug, as when it uses up a broken connection. So the whole case is repeated with a pause before
 //! the command.
 
+use super::volumes::schedule_key;
 use super::{ServerRun, SystemHarness};
+use crate::lock;
 use crate::processes::operator_protocol::{ToOperator, encode};
 use crate::processes::simulated::test_runs::TestRun;
 use schism::Schedule;
@@ -101,16 +103,30 @@ impl SystemHarness {
                 && found.nodes.is_empty()
         });
         if is_final {
+            run.extend_trace().0.remarks.ending.has_failed_after_pause =
+                has_failed && self.final_tests.attempt == Attempt::Failing;
             self.final_tests.has_failed.set(has_failed);
             self.final_tests.have_passed.set(!run.is_over());
         }
     }
 
     /// The harness for the next attempt, if this one has not decided whether a final command only needs time.
-    pub(super) fn with_other_pause(&self, schedule: &Schedule<AnyOp>) -> Option<SystemHarness> {
+    pub(super) fn with_other_pause(
+        &self,
+        schedule: &Schedule<AnyOp>,
+        is_whole: bool,
+    ) -> Option<SystemHarness> {
         let FinalTests { attempt, has_failed, have_passed } = &self.final_tests;
+        let known = || lock(&self.system.failing_after_pause);
+        if *attempt == Attempt::Longest && has_failed.get() && is_whole {
+            known().insert(schedule_key(schedule));
+        }
         let attempt = match attempt {
-            Attempt::First if has_failed.get() => Attempt::Longest,
+            Attempt::First if !has_failed.get() || self.options.omits_pauses => return None,
+            Attempt::First if is_whole && known().contains(&schedule_key(schedule)) => {
+                Attempt::Failing
+            }
+            Attempt::First => Attempt::Longest,
             Attempt::Longest if have_passed.get() => Attempt::Settle,
             Attempt::Longest => Attempt::Failing,
             Attempt::Settle if has_failed.get() => Attempt::Slow,

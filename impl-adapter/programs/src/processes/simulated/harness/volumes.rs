@@ -46,7 +46,7 @@ fn set_up_key(schedule: &Schedule<AnyOp>) -> u64 {
         .0
 }
 
-fn schedule_key(schedule: &Schedule<AnyOp>) -> u64 {
+pub(super) fn schedule_key(schedule: &Schedule<AnyOp>) -> u64 {
     Seed(1).fork_by_hash(schedule.to_string()).0
 }
 
