@@ -19,6 +19,7 @@ mod keys;
 mod members;
 mod migrate;
 mod mixed;
+mod object_store;
 mod own_errors;
 mod own_model;
 mod probe;

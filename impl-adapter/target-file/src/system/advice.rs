@@ -1,7 +1,7 @@
 //! Finds out why the programs of a target file cannot start, so that errors give only advice that can help.
 
 use super::search_order::is_package_folder;
-use super::{NodeSpec, Topology};
+use super::{NodeSpec, Topology, object_store};
 use crate::search_path::{STANDARD_PATH, find_executable, find_program, is_executable};
 use crate::template::Template;
 use schism::Error;
@@ -100,6 +100,9 @@ impl Topology {
         let advice = match &self.install {
             _ if is_beside_file => {
                 format!(", but it is beside the target file; write `{{here}}/{program}`")
+            }
+            _ if program == object_store::PROGRAM && self.object_store().is_some() => {
+                format!("; the object store needs it: `{}`", object_store::INSTALLATION)
             }
             Some(packages) => {
                 format!("; install it, for example with `apt-get install {packages}`")

@@ -332,6 +332,9 @@ keys! { ROLE_KEYS, RoleKeys {
     network_of: Option<String> = Names, Role, Needs("image"), OnlyInRoles, ForJobs;
     /// `true` makes the role a one-off job, such as a migration, which must exit with code 0.
     once: bool = Flag, Role, OnlyInRoles, ForJobs;
+    /// Makes the role an [S3-compatible object store](../howto/test-with-an-object-store.md) with a bucket of this
+    /// name. All programs get its address and credentials in the variables of AWS.
+    s3_bucket: Option<String> = Text, Role, OnlyInRoles;
     /// The keys that differ after an [upgrade](../howto/check-a-whole-system.md#upgrade).
     upgraded = Overrides(Level::Upgraded), Role, ForJobs;
     /// How [clients](#clients) speak to a node: `http /{key}`, `redis`, `postgres`, `etcd`, `nats`, or a command.

@@ -248,7 +248,8 @@ impl Topology {
         errors.check(self.source.keys.date());
         errors.check(self.verify_action_roles());
         errors.check(self.verify_flush());
-        self.claims.survives = self.claims.survives.clone().with_actions(self.action_set());
+        let claim = self.exempt_object_store(self.claims.survives.clone());
+        self.claims.survives = claim.with_actions(self.action_set());
     }
 
     fn verify_flush(&self) -> Result<(), KeyErrors> {

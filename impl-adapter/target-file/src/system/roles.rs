@@ -166,6 +166,7 @@ impl Topology {
         if claim.disturbances().iter().any(|own| is_version_change(&own.name)) {
             self.verify_versions()?;
         }
+        self.verify_faults_of_store(claim).map_err(Error::new)?;
         let mut roles = claim.kinds().flat_map(|kind| claim.roles(kind));
         roles.try_for_each(|role| self.verify_name(role))
     }

@@ -1,7 +1,6 @@
 //! Splits a document into the keys of the system, and those of each role and version. The topology is built from
 //! these, here and in the process of the operator.
 
-use super::absolute_folder;
 use super::containers::RoleContainer;
 use super::document::{Base, Document, Keys, Lookup, split_table};
 use super::errors::{KeyError, KeyErrors, did_you_mean, invalid, missing, table_of};
@@ -9,6 +8,7 @@ use super::keys::{Key, RoleKeys, Rule, SYSTEM_KEYS, Scope, SystemKeys, rules_of}
 use super::search_order::{FirstFolders, anchor_folders};
 use super::test_folder::{TestFolder, TestImage};
 use super::values::{REMOVED, find_missing};
+use super::{absolute_folder, object_store};
 use schism_linux_types::Alias;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -137,6 +137,9 @@ impl Document {
             let (table, mut own) = (table_of(&name), all.split_off(&format!("{name}.")));
             own.values.remove("");
             let mut keys = match own.is_set("once") || own.is_set("network-of") {
+                _ if own.is_set(object_store::KEY) => {
+                    object_store::keys_of_store(&top, &own, &table, &mut self.errors)
+                }
                 true => keys_of_job(&top, own, &table, &mut self.errors),
                 false => keys_of_role(&top, &own, is_served),
             };
@@ -256,6 +259,7 @@ impl Source {
     /// Adds all errors to the document. `None` if it has no nodes.
     pub(super) fn read(document: &mut Document, lookup: Lookup<'_>) -> Option<Source> {
         let Lookup { known, folder, tools, .. } = lookup;
+        document.connect_object_store();
         let mut top = document.keys.clone();
         let of_roles = top.split_off("roles.");
         let tests = TestImage::read(&mut top, &of_roles, folder, tools).and_then(|image| {

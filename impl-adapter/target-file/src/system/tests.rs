@@ -1,6 +1,7 @@
 //! Tests the reading of target files.
 
 mod generated;
+mod object_store;
 
 use super::*;
 use crate::tools::NoTools;

@@ -2,6 +2,7 @@
 
 mod account;
 mod controls;
+mod object_store;
 mod probes;
 mod report_limits;
 mod short_reports;
