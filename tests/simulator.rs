@@ -7,6 +7,7 @@ mod echo;
 mod ending;
 mod escapes;
 mod events;
+mod failing_calls;
 mod groups;
 mod handle;
 mod lagging_reads;

@@ -5,8 +5,8 @@ use schism::Nemesis;
 use schism::internal::FaultSupport;
 use schism::internal::FaultSupport::{Full, Impossible, Partial};
 use schism_core::fault::{
-    ClockFault, Disturbance, Fault, FaultKind, HostFault, LINK_RESETS, LinkFault, REMOVE_MEMBER,
-    is_action_word, is_version_change,
+    ClockFault, DiskFault, Disturbance, Fault, FaultKind, HostFault, LINK_RESETS, LinkFault,
+    REMOVE_MEMBER, is_action_word, is_version_change,
 };
 use serde::{Deserialize, Serialize};
 
@@ -85,11 +85,12 @@ pub const fn supports(fault: &Fault) -> bool {
         Fault::Clock { what, .. } => {
             matches!(what, ClockFault::Drifts { .. } | ClockFault::Freezes { .. })
         }
+        Fault::Disk { what: DiskFault::Fails { call, .. }, .. } => call.stores_data(),
         // A single packet may be one of many that say the same.
         Fault::Drop { .. }
         | Fault::Delay { .. }
         | Fault::AtFile { .. }
-        | Fault::Disk { what: schism_core::fault::DiskFault::FailsLater { .. }, .. }
+        | Fault::Disk { what: DiskFault::FailsLater { .. } | DiskFault::Short { .. }, .. }
         | Fault::Stall { .. }
         | Fault::Preempt { .. }
         | Fault::Intercept(_)

@@ -29,6 +29,8 @@ mod error_exits;
 mod eventual;
 #[cfg(simulated_kernel)]
 mod facts;
+#[cfg(simulated_kernel)]
+mod failing_calls;
 mod failure_names;
 #[cfg(simulated_kernel)]
 mod groups;

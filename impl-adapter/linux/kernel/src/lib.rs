@@ -35,10 +35,10 @@ pub use linux::{
 pub use packet::{Header, Packet, SegmentKind};
 pub use ports::{PORT_OWNERS, server_ports};
 pub use protocol::{
-    Boot, BootNetwork, Circumstances, Clocks, Command, Conditions, DiskFaults, Ending, EndlessLoop,
-    ErrorExit, Feature, FileEffect, FileView, Hits, Input, Job, JobExit, JobId, JobKind, Limits,
-    Nanoseconds, Output, OutputKind, PastLives, ProcessRole, SnapshotUse, StandardStreams, Step,
-    Stream, Usage,
+    AimedDiskFault, Boot, BootNetwork, Circumstances, Clocks, Command, Conditions, DiskFaults,
+    Ending, EndlessLoop, ErrorExit, Feature, FileEffect, FileView, Hits, Input, Job, JobExit,
+    JobId, JobKind, Limits, Nanoseconds, Output, OutputKind, PastLives, ProcessRole, SeenFileCall,
+    SnapshotUse, StandardStreams, Step, Stream, Usage,
 };
 pub use stack::{Crash, Frame, Stack, crash_signal_name, describe_frames, own_functions};
 pub use survivors::Survivors;

@@ -341,7 +341,8 @@ impl Kernel {
         let calls =
             calls.saturating_add(std::mem::take(&mut self.event.costly_calls) * COSTLY_CALL);
         let printer = std::mem::take(&mut self.processes.printer);
-        Step { now: self.clocks.now, outputs, wake_at, ending: self.ending, calls, printer }
+        let (ending, file_calls) = (self.ending, std::mem::take(&mut self.files.failures.seen));
+        Step { now: self.clocks.now, outputs, wake_at, ending, calls, printer, file_calls }
     }
 
     /// Reports once that the run has no verdict. The reason follows the node's name.

@@ -448,6 +448,36 @@ pub struct DiskFaults {
     pub tears: Option<bool>,
     /// Each sync takes this much longer.
     pub sync_delay: Nanoseconds,
+    /// A short transfer, or the failure of another call.
+    pub aimed: Option<AimedDiskFault>,
+    /// The percentage of changes that fail with `EROFS`, with the step that asks for it.
+    pub read_only: Option<(usize, u8)>,
+    /// The percentage of the disk's capacity that its files take up when the fault begins, with its step.
+    pub used_space: Option<(usize, u8)>,
+}
+
+/// An [`AimedFault`](schism_base::disk_call::AimedFault) with its step.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AimedDiskFault {
+    /// Identifies it in [`FileEffect::FailedCall`].
+    pub step: usize,
+    /// An index into [`DiskCall::ALL`](schism_base::disk_call::DiskCall::ALL).
+    pub call: u8,
+    /// The number of such calls that succeed before it.
+    pub spared: u32,
+    /// Whether the call succeeds with fewer bytes.
+    pub is_short: bool,
+}
+
+/// A call that an [`AimedDiskFault`] counts.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SeenFileCall {
+    /// As in [`AimedDiskFault`].
+    pub call: u8,
+    /// The name of its file, without directories.
+    pub file: String,
+    /// Whether it can transfer fewer bytes.
+    pub can_be_short: bool,
 }
 
 /// Something that happened to the files of a node.
@@ -465,6 +495,13 @@ pub enum FileEffect {
     CorruptedWrite,
     /// A sync has met a delay.
     SlowSync,
+    /// A call has met a fault that names its step.
+    FailedCall {
+        /// That step.
+        step: usize,
+        /// The file and the result, for the report.
+        text: String,
+    },
 }
 
 /// The faults of a machine's names, connections and resources.
@@ -607,6 +644,8 @@ pub struct Step {
     pub calls: u32,
     /// The circumstances of all threads that have printed in the event.
     pub printer: Circumstances,
+    /// Its first calls on files that can fail. They are no outputs, because those end an event.
+    pub file_calls: Vec<SeenFileCall>,
 }
 
 impl Step {

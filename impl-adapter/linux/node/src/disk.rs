@@ -4,10 +4,11 @@
 use crate::defect::Defect;
 use schism::{Io, Node, Time};
 use schism_base::kernel_version::KernelBehaviour;
-use schism_core::disk::CallFaults;
+use schism_core::disk::{CallFaults, SeenCall};
+use schism_core::fault::DiskCall;
 use schism_files_core::Operation;
 use schism_files_mirror::Mirror;
-use schism_linux_kernel::{DiskFaults, FileEffect, Nanoseconds};
+use schism_linux_kernel::{AimedDiskFault, DiskFaults, FileEffect, Nanoseconds, SeenFileCall};
 use std::borrow::Cow;
 use std::time::Duration;
 
@@ -32,6 +33,16 @@ struct DiskError {
 
 fn decode_all(mut bytes: &[u8]) -> impl Iterator<Item = Operation> {
     std::iter::from_fn(move || Operation::decode(&mut bytes))
+}
+
+/// Passes the calls of an event on, if the run lists its injection points.
+pub(crate) fn note_calls<N: Node>(calls: Vec<SeenFileCall>, io: &mut Io<N>) {
+    let Some(seen) = &mut io.stored_files.seen_calls else { return };
+    seen.extend(calls.into_iter().map(|SeenFileCall { call, file, can_be_short }| SeenCall {
+        call: DiskCall::ALL[usize::from(call)],
+        file: Some(file),
+        can_be_short,
+    }));
 }
 
 impl NodeDisk {
@@ -73,7 +84,25 @@ impl NodeDisk {
         let delay = io.disk().sync_delay().map_or(0, |(_, delay)| delay.as_nanos());
         let sync_delay = delay.try_into().unwrap_or(u64::MAX);
         let (spared, tears) = (io.disk().spared_calls(), io.disk().pending_corruption());
-        let faults = DiskFaults { write, sync, spared, full, tears, sync_delay };
+        let pending = io.stored_files.faults.as_ref();
+        let [read_only, used_space] = pending.map_or([None; 2], |it| it.limits);
+        let aimed = pending.and_then(|it| it.aimed).map(|(step, it)| AimedDiskFault {
+            step,
+            call: it.call as u8,
+            spared: it.spared,
+            is_short: it.is_short,
+        });
+        let faults = DiskFaults {
+            write,
+            sync,
+            spared,
+            full,
+            tears,
+            sync_delay,
+            aimed,
+            read_only,
+            used_space,
+        };
         (std::mem::replace(&mut self.faults, faults) != faults).then_some(faults)
     }
 
@@ -102,6 +131,11 @@ impl NodeDisk {
                 self.note_error(false, io);
                 io.disk().report_short_write();
             }
+            FileEffect::FailedCall { step, text } => {
+                self.faults.aimed.take_if(|it| it.step == *step);
+                self.excuse_by(Some(*step), io);
+                io.disk().report_failed_call(*step, text.clone());
+            }
             FileEffect::SlowSync => io.disk().report_slow_sync(),
             FileEffect::CorruptedWrite => {
                 self.faults.tears = None;
@@ -112,8 +146,11 @@ impl NodeDisk {
 
     fn note_error<N: Node>(&mut self, is_of_sync: bool, io: &mut Io<N>) {
         let earlier = self.error.as_ref().map(|error| error.step);
+        self.excuse_by(io.disk().error_step(is_of_sync).or(earlier), io);
+    }
+
+    fn excuse_by<N: Node>(&mut self, step: Option<usize>, io: &Io<N>) {
         let deadline = io.monotonic_now() + REACTION_TIME;
-        let step = io.disk().error_step(is_of_sync).or(earlier);
         self.error = step.map(|step| DiskError { step, deadline, next_event: None });
     }
 

@@ -429,6 +429,7 @@ impl NodeMachine {
                 io,
             );
         }
+        crate::disk::note_calls(std::mem::take(&mut step.file_calls), io);
         step.ending = program.ending(&step);
         if step.ending.is_none() {
             step.outputs.retain(|output| match output {

@@ -27,6 +27,7 @@ use schism::internal::Watcher;
 use schism::internal::{Capabilities, SimulatedSystem};
 use schism::{Error, Io, Nemesis, Schedule};
 use schism_base::kernel_version::{KernelBehaviour, KernelVersion};
+use schism_core::disk::PendingDiskFaults;
 use schism_core::expectation::{Expectation, ExpectedCondition};
 use schism_core::fault::{
     DiskFault, Fault, HostFault, LINK_RESETS, REMOVE_MEMBER, is_action_word, is_version_change,
@@ -299,7 +300,7 @@ fn verify_disturbance(system: &Topology, name: &str) -> Result<(), Error> {
         Some(_) if is_of_moves(name) => verify_moves(system)
             .map_err(|reason| Error::new(format!("`{name}` is impossible: {reason}"))),
         Some(_) => Ok(()),
-        None if name == LINK_RESETS => Ok(()),
+        None if name == LINK_RESETS || PendingDiskFaults::LIMITS.contains(&name) => Ok(()),
         None if name == REMOVE_MEMBER || is_version_change(name) || is_action_word(name) => Ok(()),
         None => Err(Error::new(format!("the disturbance `{name}` is not simulated"))),
     }

@@ -2,6 +2,7 @@
 //!
 //! This crate is internal, and any release may change it. Use the crate `schism` instead.
 
+pub mod disk_call;
 pub mod invariant;
 pub mod kernel_version;
 pub mod result_file;

@@ -15,10 +15,12 @@ use stored_files::{
 mod creations;
 mod description;
 mod directory;
+mod failing_calls;
 mod names;
 mod stored_files;
 mod torn_truncation;
 
+pub use failing_calls::SeenCall;
 pub use stored_files::ChangedLogs;
 pub use stored_files::{PendingDiskFaults, SilentCorruption, StoredFiles};
 pub use torn_truncation::is_inside_page;
@@ -40,7 +42,7 @@ pub struct CallFaults {
     pub full: Option<u8>,
 }
 
-/// The error that the `try_` methods return for a failed write or sync.
+/// The error that the `try_` methods return for a failed call.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]
 pub enum DiskError {
@@ -117,7 +119,7 @@ impl<'a, N: Node> Disk<'a, N> {
     }
 
     /// The content of a file, including the node's own unsynced writes. Empty if the file does not
-    /// exist.
+    /// exist. It never fails; [`Disk::try_read`] can.
     #[must_use]
     pub fn read(self, file: &str) -> &'a [u8] {
         self.get(file).unwrap_or_default()

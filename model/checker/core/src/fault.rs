@@ -45,6 +45,7 @@ pub use preemption::{
     StallPlan, StalledThread, ThreadTraits,
 };
 pub use region::RegionFault;
+pub use schism_base::disk_call::DiskCall;
 pub use stored_data::KeptData;
 pub use stored_data::{DamageKind, FilePattern, KeptPages};
 pub use whole_system::{DOWNGRADES, NamedNode, TO_THE_END, TestKind, UPGRADES, is_version_change};
@@ -768,6 +769,14 @@ pub enum DiskFault {
         /// See [`DiskFault::Fails`].
         kept_percent: u8,
     },
+    /// A read or a write transfers only about half of its bytes, and returns their number. Example: an error of the
+    /// disk that is over before the next call.
+    Short {
+        /// Number of the call among those of its kind, from 1, counted from the step on.
+        nth: u32,
+        /// One of [`DiskCall::TRANSFERS`].
+        call: DiskCall,
+    },
 }
 
 impl DiskFault {
@@ -780,13 +789,25 @@ impl DiskFault {
         }
     }
 
+    /// The kind of call for which this fault waits, if it hits only one call.
+    #[must_use]
+    pub const fn aimed_call(self) -> Option<DiskCall> {
+        match self {
+            DiskFault::Fails { call, .. }
+            | DiskFault::FailsLater { call, .. }
+            | DiskFault::Short { call, .. } => Some(call),
+            _ => None,
+        }
+    }
+
     /// The kind that the claim must name for this fault.
     #[must_use]
     pub const fn kind(self) -> FaultKind {
         match self {
-            DiskFault::Fails { .. } | DiskFault::FailsLater { .. } | DiskFault::Full { .. } => {
-                FaultKind::DiskErrors
-            }
+            DiskFault::Fails { .. }
+            | DiskFault::FailsLater { .. }
+            | DiskFault::Short { .. }
+            | DiskFault::Full { .. } => FaultKind::DiskErrors,
             DiskFault::Slow { .. } => FaultKind::Slowness,
             DiskFault::Lies { .. } => FaultKind::DiskLies,
             DiskFault::Tears
@@ -813,6 +834,14 @@ impl fmt::Display for DiskFault {
                 write!(f, "fails its {nth}{} {call}", crate::schedule::lexer::ordinal_ending(nth))?;
                 write_kept(f, kept_percent)
             }
+            DiskFault::Short { nth: 0 | 1, call } => write!(f, "shortens its next {call}"),
+            DiskFault::Short { nth, call } => {
+                write!(
+                    f,
+                    "shortens its {nth}{} {call}",
+                    crate::schedule::lexer::ordinal_ending(nth)
+                )
+            }
             DiskFault::Full { lasts, kept_percent } => {
                 write!(f, "is full for {}", text(lasts))?;
                 write_kept(f, kept_percent)
@@ -833,24 +862,6 @@ impl fmt::Display for DiskFault {
 
 fn write_kept(f: &mut fmt::Formatter<'_>, percent: u8) -> fmt::Result {
     if percent == 0 { Ok(()) } else { write!(f, " keeping {percent}%") }
-}
-
-/// A disk call that can fail.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
-pub enum DiskCall {
-    /// Appending to a log or writing a cell.
-    Write,
-    /// Making written data durable.
-    Sync,
-}
-
-impl fmt::Display for DiskCall {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            DiskCall::Write => "write",
-            DiskCall::Sync => "sync",
-        })
-    }
 }
 
 /// A fault of a clock. It lasts until the quiesce phase, a [`Fault::Mend`] or

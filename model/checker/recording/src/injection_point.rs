@@ -1,6 +1,6 @@
 //! The moments of a run at which a fault can interrupt a node, and the share of them that a search has covered.
 
-use schism_core::fault::{CrashPoint, FileCall};
+use schism_core::fault::{CrashPoint, DiskCall, FileCall};
 use schism_history::id::NodeId;
 use schism_history::numbers::{format_count, format_number};
 use schism_history::time::Time;
@@ -24,6 +24,11 @@ impl InjectionPoint {
     /// Whether it is a timer that may have had no effect.
     pub const fn is_silent(&self) -> bool {
         matches!(self.effect, PointEffect::Timer { closes: None })
+    }
+
+    /// Whether it is a call on a file, which says nothing new about what its node does.
+    pub const fn is_call(&self) -> bool {
+        matches!(self.effect, PointEffect::Call { .. })
     }
 }
 
@@ -52,6 +57,8 @@ pub enum PointEffect {
         /// Whether this is a sync before which a power loss can tear a truncation.
         has_cut: bool,
     },
+    /// A call on a file that can fail or be short. `nth` counts the calls of its kind at this instant, from 1.
+    Call { call: DiskCall, nth: u32, can_be_short: bool },
     /// A message or a response is sent while a truncation inside a page is unsynced.
     UnsyncedCut,
     /// The first segment of a TCP connection.
@@ -70,6 +77,7 @@ impl PointEffect {
             PointEffect::Reply { caller: peer, .. } | PointEffect::Timer { closes: peer } => peer,
             PointEffect::Answer
             | PointEffect::Disk { .. }
+            | PointEffect::Call { .. }
             | PointEffect::UnsyncedCut
             | PointEffect::Ownership => None,
         }

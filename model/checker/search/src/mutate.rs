@@ -72,6 +72,12 @@ pub(crate) fn file_faults(what: &Seen, shape: &Shape, percent: u8) -> Vec<FileFa
         ],
         _ => Vec::new(),
     };
+    faults.extend(match *what {
+        Seen::File(FileCall::Renames, _) => Some(Error(DiskCall::Rename)),
+        Seen::File(FileCall::Truncates, _) => Some(Error(DiskCall::Truncation)),
+        Seen::File(FileCall::Removes, _) => Some(Error(DiskCall::Removal)),
+        _ => None,
+    });
     faults.retain(|fault| match fault {
         Outage(_, None) => hits_any_node(shape, FaultKind::Crashes),
         Outage(..) => hits_any_node(shape, FaultKind::PowerLoss),
@@ -243,7 +249,7 @@ fn begin_at_file<Op: Clone>(
     let node = Target::Node(id);
     match fault {
         FileFault::Error(call) => {
-            let kept_percent = if walk.draws.chance(1, 2) { 0 } else { 50 };
+            let kept_percent = if !call.stores_data() || walk.draws.chance(1, 2) { 0 } else { 50 };
             walk.begin(vec![Fault::Disk { node, what: DiskFault::Fails { call, kept_percent } }]);
         }
         FileFault::Outage(is_after, kept) => {

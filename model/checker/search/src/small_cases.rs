@@ -14,6 +14,7 @@ mod catch_up;
 mod cluster;
 mod covering;
 mod discoveries;
+mod failing_calls;
 mod injection_name;
 mod injections;
 mod lengths;
@@ -73,7 +74,7 @@ impl ObservedRun {
     /// The number of different things that its nodes did in its last step.
     fn variety(&self) -> usize {
         let began = self.steps.last().and_then(|step| step.ran_at).map_or(Time::ZERO, |at| at.time);
-        let points = self.points.iter().filter(|it| !it.is_silent());
+        let points = self.points.iter().filter(|it| !it.is_silent() && !it.is_call());
         let points = points.filter(|it| (began..=self.last_answer).contains(&it.at));
         points.map(|it| (it.node, it.kind)).collect::<BTreeSet<_>>().len()
     }

@@ -4,6 +4,7 @@
 use super::panic_guard;
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{DeferredAction, Simulator};
+use schism_core::disk::PendingDiskFaults;
 use schism_core::fault::{Fault, HostFault, Target};
 use schism_core::node::Node;
 use schism_core::schedule::Action;
@@ -50,6 +51,11 @@ impl<N: Node> Simulator<'_, N> {
             && self.process(id).io.host.is_simulated
         {
             return self.start_host_fault(step, id, (fault, argument), lasts);
+        }
+        if let Some(index) = PendingDiskFaults::LIMITS.iter().position(|limit| *limit == name)
+            && self.process(id).io.host.is_simulated
+        {
+            return self.limit_disk(step, id, (index, argument), lasts);
         }
         if !self.disturb(id, name, argument, self.plan.key(step)) {
             return Err(format!("{id} knows no fault {name}"));

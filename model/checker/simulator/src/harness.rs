@@ -293,6 +293,8 @@ impl<N: Node> Simulator<'_, N> {
         self.reseed(self.schedule.seed);
         self.transport.noise = noise;
         (self.mode.sabotage, self.recorders.points) = (sabotage, points);
+        let files = self.processes.iter_mut().map(|process| &mut process.io.stored_files);
+        files.filter_map(|it| it.seen_calls.as_mut()).for_each(Vec::clear);
         self.loops.events_max = events_max;
         if self.end.is_none() {
             let passed = std::mem::replace(&mut self.now, Time::ZERO);

@@ -3,7 +3,8 @@
 
 use super::Simulator;
 use super::programs::may_be_torn;
-use schism_core::fault::{CrashPoint, FileCall, Segment, without_numbers};
+use schism_core::disk::SeenCall;
+use schism_core::fault::{CrashPoint, DiskCall, FaultKind, FileCall, Segment, without_numbers};
 use schism_core::group::GroupReport;
 use schism_core::node::{Effect, Node};
 use schism_history::id::NodeId;
@@ -20,6 +21,8 @@ use std::time::Duration;
 const POINTS_MAX: usize = 50_000;
 /// The first operations of one instant on a file are kinds of their own, such as the header and the body of a record.
 const DISTINCT_OPERATIONS: u32 = 4;
+/// The first calls of one instant that can fail are kinds of their own, such as the reads of a header and of a body.
+const DISTINCT_CALLS: u32 = 3;
 /// Timers that expire sooner after an event mostly belong to the work on that event.
 const QUIET_TIME_MIN: Duration = Duration::from_millis(250);
 /// The kind of each [`PointEffect::Ownership`].
@@ -54,6 +57,8 @@ enum Counted {
     Reply(NodeId),
     /// The operations on the files of one pattern, or on all files.
     File(FileCall, Option<String>),
+    /// Likewise, for the calls that can fail.
+    Call(DiskCall, Option<String>),
 }
 
 impl PointRecorder {
@@ -81,6 +86,7 @@ impl<N: Node> Simulator<'_, N> {
         let is_over = self.phase.quiesce.is_some()
             || self.phase.checks_availability
             || self.trace.remarks.feedback.injection_points.len() >= POINTS_MAX;
+        let calls = self.process(node).io.stored_files.seen_calls.as_mut().map(std::mem::take);
         let Some(mut recorder) = self.recorders.points.take_if(|_| !is_over) else { return };
         if std::mem::replace(&mut recorder.instant, self.now) != self.now {
             recorder.earlier.clear();
@@ -96,6 +102,7 @@ impl<N: Node> Simulator<'_, N> {
                 InjectionPoint { node, role, at, effect, kind: OWNERSHIP_KIND, crash_point: None };
             self.trace.remarks.feedback.injection_points.push(point);
         }
+        calls.into_iter().flatten().for_each(|call| self.list_call(&mut recorder, node, call));
         let mut is_first_event = false;
         for (done, effect) in (0..).zip(effects.iter().filter(|it| !it.is_detail())) {
             if done == 0 {
@@ -120,6 +127,35 @@ impl<N: Node> Simulator<'_, N> {
         }
         self.process(node).io.effects = effects;
         self.recorders.points = Some(recorder);
+    }
+
+    /// Makes the run list its points. Calls on files are among them only if they may fail.
+    pub(super) fn begin_listing_points(&mut self) {
+        self.recorders.points = Some(Box::default());
+        if self.schedule.claim.includes(FaultKind::DiskErrors) {
+            for process in &mut self.processes {
+                process.io.stored_files.seen_calls = Some(Vec::new());
+            }
+        }
+    }
+
+    fn list_call(&mut self, recorder: &mut PointRecorder, node: NodeId, seen: SeenCall) {
+        let SeenCall { call, file, can_be_short } = seen;
+        let nth = recorder.count(node, Counted::Call(call, None));
+        let Some(name) = file.map(|name| without_numbers(&name)) else { return };
+        let kind = Seed(7).fork_by_hash((call, &name, can_be_short));
+        if let nth_of_file @ ..=DISTINCT_CALLS =
+            recorder.count(node, Counted::Call(call, Some(name)))
+        {
+            self.trace.remarks.feedback.injection_points.push(InjectionPoint {
+                node,
+                role: self.processes[node.index()].reported.role.name,
+                at: self.now,
+                effect: PointEffect::Call { call, nth, can_be_short },
+                kind: kind.fork(nth_of_file.into()).0,
+                crash_point: None,
+            });
+        }
     }
 
     fn has_unsynced_cut(&self, recorder: &PointRecorder, node: NodeId) -> bool {

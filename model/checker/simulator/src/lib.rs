@@ -181,7 +181,9 @@ impl<'a, N: Node> Nodes<'a, N> {
         simulator.environment.harness = self.harness;
         simulator.environment.lag_tolerant = self.lag_tolerant;
         simulator.environment.operator = self.harness.and_then(Harness::operator);
-        simulator.recorders.points = self.options.lists_points.then(Box::default);
+        if self.options.lists_points {
+            simulator.begin_listing_points();
+        }
         simulator.processes.iter_mut().for_each(|process| process.io.host.options = self.options);
         simulator
     }

@@ -7,6 +7,7 @@ use super::ClaimGuard;
 use super::process::DownCause;
 use super::run_step::{FaultStart, NoEffectReason};
 use super::{DeferredAction, Simulator};
+use schism_base::disk_call::AimedFault;
 use schism_base::invariant;
 use schism_base::kernel_version::KernelBehaviour;
 use schism_core::disk::{PendingDiskFaults, SilentCorruption};
@@ -58,6 +59,11 @@ impl<N: Node> Simulator<'_, N> {
             }
             DiskFault::FailsLater { nth, call, kept_percent } => {
                 self.fail_call(id, (nth, call), (step, kept_percent))?;
+            }
+            DiskFault::Short { nth, call } => {
+                self.may_go_down(id)?;
+                let fault = AimedFault { call, spared: nth.saturating_sub(1), is_short: true };
+                self.disk_faults(id).aimed = Some((step, fault));
             }
             DiskFault::Full { lasts, kept_percent } => {
                 self.may_go_down(id)?;
@@ -113,8 +119,29 @@ impl<N: Node> Simulator<'_, N> {
         match call {
             DiskCall::Write => (faults.next_write, faults.spared_writes) = (Some(fault), spared),
             DiskCall::Sync => (faults.next_sync, faults.spared_syncs) = (Some(fault), spared),
+            _ => faults.aimed = Some((fault.0, AimedFault { call, spared, is_short: false })),
         }
         Ok(())
+    }
+
+    /// Begins the disturbance with this index in [`PendingDiskFaults::LIMITS`].
+    pub(crate) fn limit_disk(
+        &mut self,
+        step: usize,
+        id: NodeId,
+        (index, percent): (usize, u64),
+        lasts: Option<Duration>,
+    ) -> Result<FaultStart, NoEffectReason> {
+        if !(1..=100).contains(&percent) {
+            let name = PendingDiskFaults::LIMITS[index];
+            return Err(format!("`{name}` needs a number from 1 to 100"));
+        }
+        self.may_go_down(id)?;
+        self.disk_faults(id).limits[index] = Some((step, percent as u8));
+        if let Some(lasts) = lasts {
+            self.schedule_fault_end(id, step, lasts);
+        }
+        Ok(FaultStart::Later(id))
     }
 
     pub(crate) fn write_back(&mut self, node: &Target) -> Result<FaultStart, NoEffectReason> {
@@ -130,7 +157,13 @@ impl<N: Node> Simulator<'_, N> {
     pub(crate) fn record_damages(&mut self, id: NodeId) {
         let stored = &mut self.processes[id.index()].io.stored_files;
         let damages = std::mem::take(&mut stored.damages);
+        let failed_calls = std::mem::take(&mut stored.failed_calls);
         if self.trace.recording.events {
+            for note in failed_calls.iter().map(|call| ("file call", format!("{id} {call}"))) {
+                if !self.trace.remarks.notes.contains(&note) {
+                    self.trace.remarks.notes.push(note);
+                }
+            }
             let notes = damages.iter().map(|damage| ("damaged", format!("{id} {damage}")));
             self.trace.remarks.notes.extend(notes);
         }
@@ -266,6 +299,7 @@ impl<N: Node> Simulator<'_, N> {
         if let Some(faults) = &mut process.io.stored_files.faults {
             faults.full.take_if(|(began, _)| *began == step);
             faults.slow.take_if(|(began, _)| *began == step);
+            faults.limits = faults.limits.map(|limit| limit.filter(|(began, _)| *began != step));
             if faults.is_over() {
                 process.io.stored_files.faults = None;
             }

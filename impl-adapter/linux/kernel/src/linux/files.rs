@@ -10,6 +10,7 @@ mod attributes;
 mod containers;
 mod content;
 mod copies;
+mod failures;
 mod identity;
 mod inotify;
 mod locks;
@@ -40,7 +41,7 @@ use super::{CallResult, Kernel, emit};
 use crate::survivors::Doubt;
 use crate::{Boot, DiskFaults, FileEffect, Output};
 use attributes::Attributes;
-use schism_files_core::Operation;
+use schism_files_core::{CallError, Operation};
 use schism_files_tracer::CallFault;
 use schism_files_tracer::local::{FileCall, Handling, LocalFolder, Memory};
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,6 +54,8 @@ const WRITE_FAULT: usize = 0;
 const FULL_FAULT: usize = 1;
 const SYNC_FAULT: usize = 2;
 const CORRUPTION: usize = 3;
+const READ_ONLY: usize = 4;
+const CAPACITY: usize = 5;
 
 pub(super) struct Files {
     paths: paths::Paths,
@@ -61,6 +64,7 @@ pub(super) struct Files {
     volumes: volumes::Volumes,
     folder: LocalFolder,
     faults: DiskFaults,
+    pub failures: failures::Failures,
     attributes: Attributes,
     locks: Vec<locks::Lock>,
     /// The lock that each thread has last waited for.
@@ -126,6 +130,7 @@ impl Files {
             volumes: volumes::Volumes::default(),
             folder: LocalFolder::new(schism_linux_types::FOLDER.into()),
             faults: DiskFaults::default(),
+            failures: failures::Failures::default(),
             attributes: Attributes::default(),
             locks: Vec::new(),
             wanted_locks: BTreeMap::new(),
@@ -183,6 +188,19 @@ impl Files {
             (spared != self.faults.spared[call]).then(|| spared.map_or(0, |(_, count)| count))
         });
         self.folder.spare_calls(counts);
+        if faults.aimed != self.faults.aimed {
+            self.failures.aim(faults.aimed);
+        }
+        if faults.read_only != self.faults.read_only {
+            let error = |(_, percent)| CallFault::Error(CallError::ReadOnly, percent);
+            self.folder.set_fault(READ_ONLY, faults.read_only.map(error));
+        }
+        if faults.used_space != self.faults.used_space {
+            let used = self.folder.used_bytes().saturating_mul(100);
+            let capacity =
+                |(_, percent): (usize, u8)| CallFault::Capacity(used / u64::from(percent));
+            self.folder.set_fault(CAPACITY, faults.used_space.map(capacity));
+        }
         self.faults = faults;
     }
 
@@ -237,6 +255,16 @@ impl Kernel {
             emit(Output::File(FileEffect::CorruptedWrite));
         }
         files.emit_operations(now, emit);
+        let limits = [
+            (READ_ONLY, files.faults.read_only, "EROFS"),
+            (CAPACITY, files.faults.used_space, "ENOSPC"),
+        ];
+        for (id, limit, error) in limits {
+            if let Some((step, _)) = limit.filter(|_| met.contains(&id)) {
+                let text = format!("got {error} from a change of its files");
+                emit(Output::File(FileEffect::FailedCall { step, text }));
+            }
+        }
         let has_met_error = met.contains(&WRITE_FAULT) || met.contains(&FULL_FAULT);
         if has_met_error && matches!(handling, Handling::Done(0..)) {
             emit(Output::File(FileEffect::ShortWrite));

@@ -274,6 +274,11 @@ impl LocalFolder {
         self.0.ending_sync = start;
     }
 
+    /// The number of bytes in all files.
+    pub fn used_bytes(&self) -> u64 {
+        self.0.record.used_bytes()
+    }
+
     /// The recorded length of a file.
     pub fn length(&self, file: u64) -> u64 {
         self.0.record.disk.current().content(file).map_or(0, Content::length)

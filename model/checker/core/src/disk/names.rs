@@ -1,9 +1,12 @@
 //! The operations of a [`Disk`] that change its [directory](super::directory): truncate, rename and delete.
+//! If the disk fails, a plain method takes the node down, and a `try_` method returns the error.
 
-use super::Disk;
 use super::creations::Creation;
 use super::directory::{DIRECTORY, Directory, Kind, Truncation, change};
+use super::failing_calls::Handling;
 use super::stored_files::{Content, File, StoredFiles};
+use super::{Disk, DiskError};
+use crate::fault::DiskCall;
 use crate::node::{Effect, Node};
 use schism_base::kernel_version::KernelBehaviour;
 
@@ -17,6 +20,22 @@ impl<N: Node> Disk<'_, N> {
     /// # Panics
     /// The file is a cell.
     pub fn truncate(self, log: &str, length: usize) {
+        if self.io.disk().meet_fault(DiskCall::Truncation, log, Handling::Stops).is_ok() {
+            self.set_length(log, length);
+        }
+    }
+
+    /// Like [`Disk::truncate`], but returns disk errors to the node.
+    ///
+    /// # Errors
+    /// The disk failed. The log is unchanged.
+    pub fn try_truncate(self, log: &str, length: usize) -> Result<(), DiskError> {
+        self.io.disk().meet_fault(DiskCall::Truncation, log, Handling::Returns)?;
+        self.set_length(log, length);
+        Ok(())
+    }
+
+    fn set_length(self, log: &str, length: usize) {
         let source = self.io.stored_files.find(log);
         let is_cell = source.is_some_and(|file| self.io.stored_files.is_cell(file));
         assert!(!is_cell, "`{log}` was put as a cell and cannot be truncated");
@@ -80,6 +99,22 @@ impl<N: Node> Disk<'_, N> {
     /// A power loss can undo this until you sync the file or the [directory](Disk::sync_directory). It can also keep
     /// the new name and lose the file's unsynced data, so sync the file first.
     pub fn rename(self, from: &str, to: &str) {
+        if self.io.disk().meet_fault(DiskCall::Rename, from, Handling::Stops).is_ok() {
+            self.move_name(from, to);
+        }
+    }
+
+    /// Like [`Disk::rename`], but returns disk errors to the node.
+    ///
+    /// # Errors
+    /// The disk failed. Both names are unchanged.
+    pub fn try_rename(self, from: &str, to: &str) -> Result<(), DiskError> {
+        self.io.disk().meet_fault(DiskCall::Rename, from, Handling::Returns)?;
+        self.move_name(from, to);
+        Ok(())
+    }
+
+    fn move_name(self, from: &str, to: &str) {
         if from == to || !self.io.stored_files.exists(from) {
             return;
         }
@@ -95,6 +130,22 @@ impl<N: Node> Disk<'_, N> {
     /// [directory](Disk::sync_directory).
     #[doc(alias("remove", "unlink"))]
     pub fn delete(self, file: &str) {
+        if self.io.disk().meet_fault(DiskCall::Removal, file, Handling::Stops).is_ok() {
+            self.remove_name(file);
+        }
+    }
+
+    /// Like [`Disk::delete`], but returns disk errors to the node.
+    ///
+    /// # Errors
+    /// The disk failed. The file still exists.
+    pub fn try_delete(self, file: &str) -> Result<(), DiskError> {
+        self.io.disk().meet_fault(DiskCall::Removal, file, Handling::Returns)?;
+        self.remove_name(file);
+        Ok(())
+    }
+
+    fn remove_name(self, file: &str) {
         if self.io.stored_files.exists(file) {
             let deletion = change(Kind::Deletion, &[(file, &self.io.stored_files.unused_name())]);
             self.change_directory(&deletion);
@@ -105,6 +156,22 @@ impl<N: Node> Disk<'_, N> {
     ///
     /// As on XFS and btrfs, it saves neither unsynced bytes nor truncations. These need a [sync](Disk::sync) of their file.
     pub fn sync_directory(self) {
+        if self.io.disk().meet_fault(DiskCall::DirectorySync, ".", Handling::Stops).is_ok() {
+            self.save_names();
+        }
+    }
+
+    /// Like [`Disk::sync_directory`], but returns disk errors to the node.
+    ///
+    /// # Errors
+    /// The disk failed. Nothing has become durable.
+    pub fn try_sync_directory(self) -> Result<(), DiskError> {
+        self.io.disk().meet_fault(DiskCall::DirectorySync, ".", Handling::Returns)?;
+        self.save_names();
+        Ok(())
+    }
+
+    fn save_names(self) {
         for file in 0..self.io.stored_files.files.len() {
             let files = &self.io.stored_files;
             let has_bytes = !files.is_cell(file) && files.files[file].len() > 0;

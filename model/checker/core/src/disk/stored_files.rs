@@ -9,6 +9,7 @@ use super::DiskError;
 use super::creations::Creations;
 use super::directory::{DIRECTORY, Directory};
 use crate::fault::{DiskFault, FileOperation, FilePattern, KeptData, KeptPages};
+use schism_base::disk_call::AimedFault;
 use schism_base::invariant;
 use schism_history::seed::Seed;
 use std::collections::BTreeMap;
@@ -22,6 +23,10 @@ pub struct StoredFiles {
     pub files: Vec<File>,
     /// Injected disk faults, if there are any.
     pub faults: Option<Box<PendingDiskFaults>>,
+    /// The calls of the current event that can fail, if the run lists its injection points.
+    pub seen_calls: Option<Vec<super::SeenCall>>,
+    /// Descriptions of the calls that have met a fault, which the trace does not have yet.
+    pub failed_calls: Vec<String>,
     pub operation_decoder: Option<OperationDecoder>,
     pub operation_describer: Option<OperationDescriber>,
     pub power_loser: Option<PowerLoser>,
@@ -263,7 +268,11 @@ impl StoredFiles {
                 corruption,
                 corrupted_files,
                 slow,
+                aimed,
+                limits,
             } = &**faults;
+            aimed.iter().for_each(|(_, fault)| fault.hash(hasher));
+            limits.iter().flatten().for_each(|(_, percent)| percent.hash(hasher));
             slow.iter().for_each(|(_, delay)| delay.hash(hasher));
             let percent = |fault: &Option<(usize, u8)>| fault.map(|(_, percent)| percent);
             (percent(next_write), percent(next_sync), percent(full)).hash(hasher);
@@ -670,6 +679,10 @@ pub struct PendingDiskFaults {
     pub corrupted_files: Option<FilePattern>,
     /// The node's own kernel lets each sync take this much longer.
     pub slow: Option<(usize, Duration)>,
+    /// The short transfer, or the failure of a call other than a write or a sync.
+    pub aimed: Option<(usize, AimedFault)>,
+    /// The percentages of the disturbances in [`PendingDiskFaults::LIMITS`], which the node's own kernel carries out.
+    pub limits: [Option<(usize, u8)>; 2],
 }
 
 /// A corruption that the write call does not report.
@@ -695,17 +708,25 @@ pub(crate) fn take_due(fault: &mut Option<(usize, u8)>, spared: &mut u32) -> Opt
 }
 
 impl PendingDiskFaults {
+    /// The disturbances that make a share of all changes fail, and that limit the capacity.
+    pub const LIMITS: [&str; 2] = ["erofs", "disk-space"];
+
     /// Whether a pending fault can take down a node that does not use the `try_` methods.
     pub const fn may_stop(&self) -> bool {
-        self.next_write.is_some() || self.next_sync.is_some() || self.full.is_some()
+        self.next_write.is_some()
+            || self.next_sync.is_some()
+            || self.full.is_some()
+            || self.aimed.is_some()
+            || !matches!(self.limits, [None, None])
     }
 
     /// The steps that injected the faults that are still active.
     pub fn steps(&self) -> impl Iterator<Item = usize> {
-        let failures = [self.next_write, self.next_sync, self.full];
+        let failures = [self.next_write, self.next_sync, self.full, self.limits[0], self.limits[1]];
         let corruption = self.corruption.map(|(step, ..)| step);
         let slow = self.slow.map(|(step, _)| step);
-        failures.into_iter().flatten().map(|(step, _)| step).chain(corruption).chain(slow)
+        let others = [corruption, slow, self.aimed.map(|(step, _)| step)].into_iter().flatten();
+        failures.into_iter().flatten().map(|(step, _)| step).chain(others)
     }
 
     pub const fn is_over(&self) -> bool {

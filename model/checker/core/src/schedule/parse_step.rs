@@ -633,8 +633,21 @@ fn machine_fault(word: &str, line: &mut Line) -> Result<Fault> {
 }
 
 /// The words that can follow `disk n2`.
-const DISK_FAULTS: [&str; 8] =
-    ["fails", "is", "lies", "tears", "misdirects", "flips", "loses", "writes"];
+const DISK_FAULTS: [&str; 9] =
+    ["fails", "shortens", "is", "lies", "tears", "misdirects", "flips", "loses", "writes"];
+
+/// Parses `its next read` or `its 2nd read`.
+fn counted_call(line: &mut Line, calls: &[DiskCall]) -> Result<(u32, DiskCall)> {
+    line.expect(&["its"])?;
+    let nth = match ordinal(line.peek()) {
+        Some(_) => nth_of(line, "call")?,
+        None => line.expect(&["next"]).map(|()| 1)?,
+    };
+    match calls.iter().find(|call| line.take_if(call.word())) {
+        Some(call) => Ok((nth, *call)),
+        None => Err(line.unknown("call", &Vec::from_iter(calls.iter().map(|call| call.word())))),
+    }
+}
 
 fn disk_fault(line: &mut Line) -> Result<DiskFault> {
     let word = line.peek();
@@ -644,19 +657,12 @@ fn disk_fault(line: &mut Line) -> Result<DiskFault> {
     line.take(word);
     Ok(match word {
         "fails" => {
-            line.expect(&["its"])?;
-            let nth = match ordinal(line.peek()) {
-                Some(_) => nth_of(line, "call")?,
-                None => line.expect(&["next"]).map(|()| 1)?,
-            };
-            let call = if line.take_if("write") {
-                DiskCall::Write
-            } else if line.take_if("sync") {
-                DiskCall::Sync
-            } else {
-                return Err(line.unknown("call", &["write", "sync"]));
-            };
-            DiskFault::failure(nth, call, kept_percent(line)?)
+            let (nth, call) = counted_call(line, &DiskCall::ALL)?;
+            DiskFault::failure(nth, call, if call.stores_data() { kept_percent(line)? } else { 0 })
+        }
+        "shortens" => {
+            let (nth, call) = counted_call(line, &DiskCall::TRANSFERS)?;
+            DiskFault::Short { nth, call }
         }
         "is" if line.take_if("full") => DiskFault::Full {
             lasts: duration_after(line, "for")?,

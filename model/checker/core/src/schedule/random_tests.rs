@@ -60,6 +60,10 @@ fn machine() -> BoxedStrategy<Fault> {
     let call = prop_oneof![Just(DiskCall::Write), Just(DiskCall::Sync)];
     let disk = prop_oneof![
         (call, 0..=100_u8).prop_map(|(call, kept_percent)| DiskFault::Fails { call, kept_percent }),
+        (1..30_u32, prop::sample::select(&DiskCall::ALL[..]))
+            .prop_map(|(nth, call)| DiskFault::failure(nth, call, 0)),
+        (1..30_u32, prop::sample::select(&DiskCall::TRANSFERS[..]))
+            .prop_map(|(nth, call)| DiskFault::Short { nth, call }),
         (span(), 0..=100_u8)
             .prop_map(|(lasts, kept_percent)| DiskFault::Full { lasts, kept_percent }),
         (span(), span()).prop_map(|(by, lasts)| DiskFault::Slow { by, lasts }),

@@ -253,6 +253,9 @@ fn weaken_node_fault(fault: Fault, variant: usize) -> Option<Fault> {
                 DiskFault::FailsLater { nth, call, kept_percent } => {
                     DiskFault::failure(nth.saturating_sub(1), call, kept_percent)
                 }
+                DiskFault::Short { nth: nth @ 2.., call } => {
+                    DiskFault::Short { nth: nth - 1, call }
+                }
                 DiskFault::Full { kept_percent, .. } => {
                     DiskFault::Fails { call: DiskCall::Write, kept_percent }
                 }

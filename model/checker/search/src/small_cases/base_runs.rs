@@ -3,16 +3,18 @@
 //! Most base runs begin with the same write, so that there is data to lose. One of them then stays idle, and each of
 //! the others has one kind of request, test command or action at one class of nodes. Others have many
 //! writes, to show the *upkeep* of files, such as checkpoints, with each value of each setting. One has the first write
-//! of the cluster's life, and one a write after a lease has run out.
+//! of the cluster's life, and one a write after a lease has run out. If calls on files may fail, each class of nodes
+//! also restarts in one.
 
 use super::cluster::{Cluster, node_of};
 use super::injections::{Injection, actions_at};
 use super::lengths::{Lengths, WATCHED_TIME_MAX};
 use super::workload::{Sampler, Work, Workload, kind_of};
 use super::{ObservedRun, Survey};
+use crate::generate::simple_faults::outage;
 use crate::generate::whole_system::step_at_start;
 use crate::generate::{CaseStyle, Routing};
-use schism_core::fault::{Fault, Hazard, OperatorStep, TO_THE_END, Target, TestKind};
+use schism_core::fault::{Fault, FaultKind, Hazard, OperatorStep, TO_THE_END, Target, TestKind};
 use schism_core::schedule::{Action, Anchor, Schedule, Step, When};
 use schism_history::id::{ClientId, NodeId};
 use schism_history::time::Time;
@@ -138,9 +140,10 @@ pub(super) fn points_of<Op>(
 ) -> Vec<(u64, Point)> {
     let (mut last, mut found) = (BTreeMap::<NodeId, &InjectionPoint>::new(), Vec::new());
     for seen in points.iter().filter(|it| it.at >= began && !it.is_silent()) {
-        let follows_disk = last
-            .insert(seen.node, seen)
-            .is_some_and(|it| matches!(it.effect, PointEffect::Disk { .. }));
+        let follows_disk = !seen.is_call()
+            && last
+                .insert(seen.node, seen)
+                .is_some_and(|it| matches!(it.effect, PointEffect::Disk { .. }));
         let kind = cluster.kind_of(seen);
         if is_wanted(kind, seen) {
             found.push((kind, Point { follows_disk, ..Point::new(base, seen, began) }));
@@ -239,6 +242,7 @@ pub(super) fn make_base_runs<Op: Clone + PartialEq + Display>(
     surveyor.run_each_command();
     surveyor.perform_each_action();
     surveyor.runs.points.extend(idle_points);
+    surveyor.restart_each_class();
     surveyor.write_after_lease();
     surveyor.add_start(start_run);
     surveyor.send_many_writes(None);
@@ -483,6 +487,34 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
         }
     }
 
+    /// Adds the calls with which a node recovers. Most programs read their files only then.
+    fn restart_each_class(&mut self) {
+        let shape = &self.cluster.shape;
+        if !shape.claim.includes(FaultKind::DiskErrors) || *shape.faults.end() < 2 {
+            return;
+        }
+        for node in self.cluster.representatives.clone() {
+            let outages = [FaultKind::Crashes, FaultKind::PowerLoss, FaultKind::Stops];
+            let mut outages = outages.into_iter().map(|kind| outage(kind, node.clone()));
+            let Some(down) = outages.find(|it| self.cluster.allows(it)) else { continue };
+            let workload = self.runs.bases[0].workload.clone();
+            let mut base =
+                self.base_with(Action::Fault(down), workload, &self.cluster.main_server());
+            let when = When::After(self.cluster.lengths.rest);
+            base.steps.push(Step { when, action: Action::Fault(Fault::Restart { node }) });
+            let Some(run) = self.observe(&base.steps, self.cluster.lengths.recovery) else {
+                return;
+            };
+            let Some(start) = run.steps.last().and_then(|step| step.ran_at) else { continue };
+            let mut kinds = BTreeSet::new();
+            let is_new = |kind, seen: &InjectionPoint| seen.is_call() && kinds.insert(kind);
+            let since = (&run.points[..], start.time);
+            let points = points_of(self.cluster, self.runs.bases.len(), since, is_new);
+            self.runs.bases.extend((!points.is_empty()).then_some(base));
+            self.runs.points.extend(points.into_iter().map(|(_, point)| point));
+        }
+    }
+
     /// Lets a node acquire a lease, if the other base runs have all used the first one.
     fn write_after_lease(&mut self) {
         let is_seen = self.runs.points.iter().any(|it| it.seen.effect == PointEffect::Ownership);
@@ -548,7 +580,7 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
             // A torn cut harms the data of earlier writes, and only this base has writes to other keys.
             let has_cut = matches!(seen.effect, PointEffect::Disk { has_cut: true, .. });
             // The kinds of the messages of Rust nodes depend on all that led to them.
-            (is_on_disk(seen) || self.cluster.has_kernel)
+            (is_on_disk(seen) || seen.is_call() || self.cluster.has_kernel)
                 && (has_cut || !self.runs.kinds.contains(&kind))
                 && !times.contains(&seen.at)
         };

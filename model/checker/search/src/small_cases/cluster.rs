@@ -143,7 +143,7 @@ impl<Op> Cluster<Op> {
     /// same role. If they report none, they must also have done the same kinds of thing.
     pub(super) fn classify(&mut self, points: &[InjectionPoint], toured: &[NodeId]) {
         let mut summaries = vec![NodeSummary::default(); self.shape.nodes as usize];
-        for point in points.iter().filter(|it| !it.is_silent()) {
+        for point in points.iter().filter(|it| !it.is_silent() && !it.is_call()) {
             let summary = &mut summaries[point.node.index()];
             summary.role = point.role;
             summary.peers.extend(point.effect.peer());

@@ -1,5 +1,7 @@
 //! Names the injections of small cases, so that the enumeration can select them and let them take turns.
 
+use schism_core::fault::DiskCall;
+
 /// An entry of the [tables](super::injections::Table). Injections with one name share their turn within a tier. The
 /// order of the variants has no effect.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -93,6 +95,8 @@ pub(super) enum Name {
     TornWrite,
     TornTruncation,
     DiskError,
+    FailedCall(DiskCall),
+    ShortCall(DiskCall),
     PartialWrite,
     SlowSync,
     ResetOfNewConnection,

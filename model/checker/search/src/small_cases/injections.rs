@@ -4,6 +4,7 @@
 
 use super::base_runs::Point;
 use super::cluster::{Cluster, node_of};
+use super::failing_calls::{faults_of_call, misleads_node, time_before};
 use super::injection_name::Name;
 use super::lengths::Span::{self, Brief, Late, Long, Longest};
 use crate::generate::episodes::end_of;
@@ -282,6 +283,9 @@ impl<'a, Op> Table<'a, Op> {
                 table.add_outages_at_disk(point, *call, file.as_deref(), *nth_of_file);
                 table.add_disk_errors(*call, *nth_of_disk);
             }
+            &PointEffect::Call { call, nth, can_be_short } => {
+                table.add_call_faults(point, faults_of_call(call, nth, can_be_short));
+            }
             PointEffect::UnsyncedCut => {
                 table.when = When::At(seen.at + Duration::from_micros(1));
                 let (node, pages) = (table.victim.clone(), KeptPages::TORN_TRUNCATIONS.and_zeros());
@@ -374,12 +378,9 @@ impl<'a, Op> Table<'a, Op> {
             Fault::Disk { .. } | Fault::FileDamage { .. } => {
                 // A failed write is missing anyway, and a power loss could undo the node's reaction to the error.
                 let kinds = match fault {
-                    Fault::Disk {
-                        what:
-                            DiskFault::Fails { call: DiskCall::Write, .. }
-                            | DiskFault::FailsLater { call: DiskCall::Write, .. },
-                        ..
-                    } => [Crashes, PowerLoss, Stops],
+                    Fault::Disk { what, .. } if what.aimed_call() == Some(DiskCall::Write) => {
+                        [Crashes, PowerLoss, Stops]
+                    }
                     _ => [PowerLoss, Crashes, Stops],
                 };
                 let outages = kinds.map(|kind| outage(kind, node.clone()));
@@ -874,6 +875,23 @@ impl<'a, Op> Table<'a, Op> {
         }
     }
 
+    /// A later write can repair the files, and a restart the node's memory. So each fault has a case without either.
+    fn add_call_faults(&mut self, point: &Point, faults: Vec<(Name, DiskFault)>) {
+        self.when = time_before(point);
+        for (name, what) in faults {
+            for (tier, is_quiet) in [(0, true), (1, false)] {
+                let earlier = self.entries.len();
+                self.add(name, tier, Brief, Fault::Disk { node: self.victim.clone(), what });
+                for entry in &mut self.entries[earlier..] {
+                    entry.is_quiet = is_quiet;
+                    entry
+                        .ends
+                        .retain(|end| end.kind().is_none() || is_quiet != misleads_node(what));
+                }
+            }
+        }
+    }
+
     /// `nth` counts the calls of this kind at the instant of the step.
     fn add_disk_errors(&mut self, call: FileCall, nth: u32) {
         let call = match call {
@@ -884,14 +902,11 @@ impl<'a, Op> Table<'a, Op> {
         let node = self.victim.clone();
         let disk = |what| Fault::Disk { node: node.clone(), what };
         self.add(Name::DiskError, 0, Brief, disk(DiskFault::failure(nth, call, 0)));
-        match call {
-            DiskCall::Write => {
-                self.add(Name::PartialWrite, 1, Brief, disk(DiskFault::failure(nth, call, 50)));
-            }
-            DiskCall::Sync => {
-                let lasts = self.cluster.lengths.with_requests(Long);
-                self.add(Name::SlowSync, 1, Long, disk(DiskFault::Slow { by: lasts, lasts }));
-            }
+        if call == DiskCall::Write {
+            self.add(Name::PartialWrite, 1, Brief, disk(DiskFault::failure(nth, call, 50)));
+        } else {
+            let lasts = self.cluster.lengths.with_requests(Long);
+            self.add(Name::SlowSync, 1, Long, disk(DiskFault::Slow { by: lasts, lasts }));
         }
     }
 }

@@ -157,7 +157,7 @@ impl Kernel {
         let object = &mut self.descriptors[id];
         let bytes = match &mut object.body {
             _ if !object.flags.reads() => return fail(EBADF),
-            Body::File(file) => file.read(length, position)?,
+            Body::File(_) => self.read_file(id, length, position)?,
             Body::Watcher(_) => self.read_file_events(id, length)?,
             Body::Counter { .. } | Body::Timer(_) if length < 8 => return fail(EINVAL),
             _ if length == 0 => Vec::new(),
@@ -268,13 +268,14 @@ impl Kernel {
         let is_file = matches!(self.descriptors[target].body, Body::File(_));
         // A nonblocking target may take little, and the rest would be read in vain.
         let limit = if is_file { CHUNK_SIZE } else { 1 << 18 };
-        let bytes = file.read(length.min(limit), Position::At(start))?;
+        let number = file.number;
+        let bytes = self.read_file(source, length.min(limit), Position::At(start))?;
         if bytes.is_empty() && self.descriptors[target].flags.writes() {
             self.memory.write_optional(source_offset, start)?;
             return Ok(0);
         }
         if let Body::File(other) = &self.descriptors[target].body
-            && other.number == file.number
+            && other.number == number
             && to?.map_or_else(|| other.position(), Ok)?.abs_diff(start) < bytes.len() as u64
         {
             return fail(EINVAL);

@@ -11,6 +11,7 @@ use crate::volume::Edit;
 use libc::{EBADF, EINVAL};
 use rustix::fs::{FallocateFlags, OFlags, SeekFrom};
 use rustix::io::ReadWriteFlags;
+use schism_base::disk_call::DiskCall;
 use schism_linux_trap::{Errno, Pointer};
 use std::fs::File;
 use std::io::IoSlice;
@@ -194,7 +195,10 @@ impl Kernel {
         let appends =
             flags.has(WriteFlags::APPEND) || self.descriptors[id].flags.has(OpenFlags::APPEND);
         let room = if bytes.is_empty() { 0 } else { self.room_in_file(id, position, appends)? };
-        let bytes = &bytes[..bytes.len().min(room)];
+        let bytes = match bytes.len().min(room) {
+            0 => &[],
+            length => &bytes[..self.transfer(DiskCall::Write, id, length)?],
+        };
         let open = self.file(id)?;
         let (number, real) = (open.number, Rc::clone(&open.file));
         let (call, offset) = match position {
@@ -270,6 +274,7 @@ impl Kernel {
         } else if length > self.file(id)?.length()? {
             self.check_length(length)?;
         }
+        self.may_fail(DiskCall::Truncation, id)?;
         let call =
             Recorded { number: libc::SYS_ftruncate, arguments: &[length as u64], texts: &[] };
         self.change_file(id, &call, &|file, _| {

@@ -15,6 +15,7 @@ use crate::linux::{CallResult, Kernel, emit, fail};
 use crate::volume::Edit;
 use libc::{DT_DIR, EBUSY, EINVAL, ENOENT, ENOTDIR, EXDEV};
 use rustix::fs::{CWD, FileType, Mode, RenameFlags, Stat};
+use schism_base::disk_call::DiskCall;
 use schism_files_core::Operation;
 use schism_linux_trap::{Pointer, bytes_of};
 use schism_linux_types::SharedUseKind;
@@ -272,6 +273,9 @@ impl Kernel {
         } else {
             self.files.doubts.remove(&place.path);
         }
+        if self.status_of(&place).is_ok() {
+            self.may_fail_at(DiskCall::Removal, &place.path)?;
+        }
         self.remove_name(&place, removes_directory)
     }
 
@@ -307,6 +311,9 @@ impl Kernel {
         let mut old = self.find_name(old_directory, old_path, Change::Edit)?;
         let mut new = self.find_name(directory, path, Change::Edit)?;
         if old.last_dots.or(new.last_dots).is_none() {
+            if self.status_of(&old).is_ok() {
+                self.may_fail_at(DiskCall::Rename, &old.path)?;
+            }
             self.prepare_real_rename(&mut old, &mut new, flags)?;
         }
         self.rename(old, new, flags)

@@ -13,6 +13,7 @@ use crate::linux::calls::descriptors::{Body, Descriptor, ObjectId, OpenFlags};
 use crate::linux::{CallResult, Kernel, fail, unsupported};
 use libc::{EACCES, EEXIST, EISDIR, ENOENT, ENOTDIR};
 use rustix::fs::{FileType, Mode, OFlags};
+use schism_base::disk_call::DiskCall;
 use schism_linux_trap::Pointer;
 use schism_linux_types::SharedUseKind;
 use std::fs::File;
@@ -286,6 +287,9 @@ impl Kernel {
         let may_be_new = flags.has(OpenFlags::CREATE) || flags.has(OpenFlags::TEMPORARY);
         let is_new =
             may_be_new && (flags.has(OpenFlags::TEMPORARY) || rustix::fs::lstat(real).is_err());
+        if is_new || rustix::fs::lstat(real).is_ok() {
+            self.may_fail_at(DiskCall::Open, path)?;
+        }
         let arguments = [libc::AT_FDCWD as u64, FIRST, flags.0 as u64];
         let mut opened = None;
         let folder = if flags.has(OpenFlags::TEMPORARY) { real } else { parent(real) };

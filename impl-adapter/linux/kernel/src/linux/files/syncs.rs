@@ -8,6 +8,7 @@ use crate::linux::calls::descriptors::{Descriptor, ObjectId, OpenFlags};
 use crate::linux::calls::threads::Wait;
 use crate::linux::{CallResult, Kernel, MILLISECOND, emit, fail};
 use crate::{FileEffect, Nanoseconds, Output};
+use schism_base::disk_call::DiskCall;
 use schism_base::invariant;
 use schism_base::kernel_version::KernelBehaviour;
 use schism_files_core::Operation;
@@ -163,7 +164,10 @@ impl Kernel {
         } else if self.is_report_file(id) {
             return Ok(());
         }
-        self.file(id)?;
+        // A repeated call goes on with the sync that it has started.
+        if self.file(id)?.is_directory && self.threads.current().progress.sync.is_none() {
+            self.may_fail(DiskCall::DirectorySync, id)?;
+        }
         self.sync(Scope::File(id, number), &|_| Ok(()))
     }
 

@@ -498,7 +498,9 @@ impl Kernel {
             Some(id) => id as ObjectId,
             None => {
                 let id = self.descriptors.find(descriptor)?;
+                let result = self.result_of_close(id);
                 self.sys_close(descriptor)?;
+                result?;
                 id
             }
         };

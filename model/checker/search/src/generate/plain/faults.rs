@@ -90,6 +90,17 @@ impl<Op: Clone> Plain<'_, Op> {
             let what = DiskFault::failure(self.draw_nth(), call, 0);
             forms.push(Fault::Disk { node: node.clone(), what });
         }
+        if self.source.has_kernel && self.shape.claim.includes(FaultKind::DiskErrors) {
+            let call = DiskCall::ALL[self.draws.below(DiskCall::ALL.len() as u64) as usize];
+            let nth = self.draw_nth();
+            let is_short = DiskCall::TRANSFERS.contains(&call) && self.draws.chance(1, 2);
+            let what = if is_short {
+                DiskFault::Short { nth, call }
+            } else {
+                DiskFault::failure(nth, call, 0)
+            };
+            forms.push(Fault::Disk { node: node.clone(), what });
+        }
         if other != node {
             forms.push(Fault::Echo { from: other.clone(), to: node.clone() });
             forms.push(Fault::Clear { from: other, to: node });

@@ -514,6 +514,10 @@ fn explain_fault(fault: &Fault) -> String {
 const fn explain_disk_fault(what: DiskFault) -> &'static str {
     match what {
         DiskFault::Fails { call: DiskCall::Sync, .. } => "a sync fails, and the node gets an error",
+        DiskFault::Fails { call, .. } if !call.stores_data() => {
+            "a call fails, and the node gets an error"
+        }
+        DiskFault::Short { .. } => "a call transfers only half of its bytes",
         DiskFault::Fails { kept_percent: 0, .. } => "a write fails, and nothing is written",
         DiskFault::Fails { .. } => "a write fails after a part of it is written",
         DiskFault::FailsLater { .. } => "a later call fails, and the node gets an error",
