@@ -250,6 +250,10 @@ impl<S: Spec<Ret: DeserializeOwned>> Node for Service<S> {
         is_known
     }
 
+    fn expect_branch(&mut self) {
+        self.machine.expect_branch();
+    }
+
     fn survey_machine(&mut self, scope: SurveyScope) -> Option<Survey> {
         self.machine.survey(scope)
     }

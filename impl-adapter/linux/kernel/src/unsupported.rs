@@ -50,6 +50,9 @@ impl Machine {
     /// Takes a snapshot.
     pub fn mark(&mut self) {}
 
+    /// Takes a snapshot for the next run.
+    pub fn expect_branch(&mut self) {}
+
     /// Replaces the seed.
     pub fn reseed(&mut self, _: u64) {}
 

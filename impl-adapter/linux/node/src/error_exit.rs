@@ -10,6 +10,11 @@ use schism_linux_types::without_colours;
 /// A warning quotes at most this number of the last lines of a process.
 const LINES_MAX: usize = 8;
 
+/// Whether the process may have taken work with it that nothing resumes.
+pub(crate) fn is_suspicious(exit: &ErrorExit) -> bool {
+    exit.role == ProcessRole::Worker && !exit.circumstances.serves_connection
+}
+
 /// Returns `None` for a helper, whose status may be routine, and for an exception, which the scanner reports.
 pub(crate) fn error_exit_warning(exit: &ErrorExit, node: NodeId) -> Option<Warning> {
     let status = match exit.ending {
@@ -31,9 +36,6 @@ pub(crate) fn error_exit_warning(exit: &ErrorExit, node: NodeId) -> Option<Warni
     }
     let mut warning = Warning::new(WarningKind::Exception, node, message_pattern(&text), text);
     warning.is_of_child = exit.role == ProcessRole::Worker;
-    let weight = match exit.role {
-        ProcessRole::Worker if !exit.circumstances.serves_connection => Weight::Suspicion,
-        _ => Weight::Harmless,
-    };
+    let weight = if is_suspicious(exit) { Weight::Suspicion } else { Weight::Harmless };
     Some(warning.with_details(lines).with_weight(weight))
 }

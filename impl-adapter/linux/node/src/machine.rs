@@ -2,7 +2,7 @@
 
 use crate::defect::Defect;
 use crate::disk::NodeDisk;
-use crate::error_exit::error_exit_warning;
+use crate::error_exit::{error_exit_warning, is_suspicious};
 use crate::facts::{FACTS_VARIABLE, FactFile};
 use crate::host_faults::HostFaults;
 use crate::link::{self, Message, Peers};
@@ -476,6 +476,7 @@ impl NodeMachine {
         }));
         for output in exits.into_iter().filter(|_| !stops && !may_crash && report.is_none()) {
             if let Output::ErrorExit(exit) = output {
+                io.host.has_lost_worker |= is_suspicious(&exit);
                 program.note_error_exit(*exit, io);
             }
         }
@@ -614,6 +615,13 @@ impl NodeMachine {
             let warning = Warning::new(WarningKind::ForcedStop, self.id, "", text);
             warning.with_details(survey.waits).with_weight(weight)
         })
+    }
+
+    /// See [`Node::expect_branch`].
+    pub fn expect_branch(&mut self) {
+        if !self.has_ended() {
+            self.machine().expect_branch();
+        }
     }
 
     /// See [`Node::survey_machine`].

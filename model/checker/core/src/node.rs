@@ -168,6 +168,11 @@ pub trait Node: Sized + 'static {
         None
     }
 
+    /// Tells the node's simulated machine that another run will probably repeat this one up to here, and then differ.
+    /// It changes no result.
+    #[doc(hidden)]
+    fn expect_branch(&mut self) {}
+
     /// The messages that the node's operating system sends when the process ends, such as those that
     /// close connections. The simulator calls it unless the power was lost, and ignores its effects.
     fn messages_at_exit(&self, _io: &mut Io<Self>) -> Vec<(NodeId, Self::Message)> {

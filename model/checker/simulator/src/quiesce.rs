@@ -134,6 +134,7 @@ impl<N: Node> Simulator<'_, N> {
         invariant!(self.phase.quiesce.is_none(), "the quiesce phase begins twice");
         invariant!(self.end.is_none(), "the quiesce phase begins after the end of the run");
         self.end_idle_period(None);
+        self.expect_longer_run();
         self.record(None, None, || EventKind::Quiesce);
         self.trace.remarks.ending.quiesced_at = Some(self.now);
         self.processes.iter_mut().for_each(|process| process.io.host.is_quiescing = true);

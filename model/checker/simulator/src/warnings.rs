@@ -87,6 +87,15 @@ impl<N: Node> Simulator<'_, N> {
         Some(survey)
     }
 
+    /// The engine settles a suspicion by a run that idles for longer. With snapshots, that one begins here.
+    pub(super) fn expect_longer_run(&mut self) {
+        if self.trace.remarks.warnings.iter().any(|it| it.weight == Weight::Suspicion)
+            || self.processes.iter().any(|it| it.io.host.has_lost_worker)
+        {
+            self.processes.iter_mut().filter_map(|it| it.node.as_mut()).for_each(N::expect_branch);
+        }
+    }
+
     /// Suspects a thread that is still busy, and has been for the idle time. A slowed computation may end on a real machine.
     fn find_busy_thread(&mut self, id: NodeId, survey: &Survey) {
         let Some(time) = survey.busy_for.filter(|_| survey.slowed_computation.is_none()) else {

@@ -174,6 +174,10 @@ impl Node for SimulatedNode {
         self.machine.disturb(name, argument, &mut self.streams, io)
     }
 
+    fn expect_branch(&mut self) {
+        self.machine.expect_branch();
+    }
+
     fn survey_machine(&mut self, scope: SurveyScope) -> Option<Survey> {
         self.machine.survey(scope)
     }

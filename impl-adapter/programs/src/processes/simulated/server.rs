@@ -631,6 +631,10 @@ impl Node for Server {
         self.machine.disturb(name, argument, &mut self.jobs, io)
     }
 
+    fn expect_branch(&mut self) {
+        self.machine.expect_branch();
+    }
+
     fn survey_machine(&mut self, scope: SurveyScope) -> Option<Survey> {
         let survey = self.machine.survey(scope)?;
         if survey.listens {

@@ -195,6 +195,8 @@ pub struct HostState {
     pub reboots: u32,
     /// Whether the quiesce phase has begun.
     pub is_quiescing: bool,
+    /// Whether a worker process of any life has ended in a way that only a longer run can judge.
+    pub has_lost_worker: bool,
     /// For each node, how often it has moved to a new address. Empty before the first move.
     pub moves: Vec<u32>,
     /// Set while [`HostFault::ResetConnections`] concerns only the connections with this node.

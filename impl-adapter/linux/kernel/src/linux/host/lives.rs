@@ -153,10 +153,12 @@ impl Processes {
 
     /// Whether a snapshot pays that saves this time.
     pub(crate) fn is_worth_freezing(&self, saved: Duration) -> bool {
+        saved >= self.freeze_time * 4 && self.has_room_to_freeze()
+    }
+
+    pub(crate) fn has_room_to_freeze(&self) -> bool {
         let has_room = |free: Option<u64>| free.is_some_and(|free| free >= FREE_BYTES_MIN.size());
-        saved >= self.freeze_time * 4
-            && has_room(available_memory())
-            && has_room(self.instance.room_for_files())
+        has_room(available_memory()) && has_room(self.instance.room_for_files())
     }
 
     /// Takes a snapshot after this number of requests, if that is possible. After an error, the processes must end.

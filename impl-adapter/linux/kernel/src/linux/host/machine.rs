@@ -164,8 +164,21 @@ impl Machine {
             Stage::Running(_) | Stage::Lost => self.record.len(),
         };
         self.mark = Some(position);
+        if self.freezing != Freezing::Never {
+            self.freeze(position);
+        }
+    }
+
+    /// Takes a snapshot, because the next machine will probably leave this one's events here. No result depends on that.
+    pub fn expect_branch(&mut self) {
+        let has_room = matches!(&self.stage, Stage::Running(it) if it.has_room_to_freeze());
+        if has_room && self.freezing == Freezing::Anywhere && self.has_whole_record() {
+            self.freeze(self.record.len());
+        }
+    }
+
+    fn freeze(&mut self, position: usize) {
         if let Stage::Running(processes) = &mut self.stage
-            && self.freezing != Freezing::Never
             && processes.freeze(position).is_err()
         {
             self.stage = Stage::Lost;
