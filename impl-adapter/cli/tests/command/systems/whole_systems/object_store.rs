@@ -41,3 +41,20 @@ exit 1"#;
                     races 200 412 412 412 200 412 412 412 stranger 403";
     target.replay("nodes 1 quiet; @0ms run singleton_driver_a", 1, expected);
 }
+
+#[test]
+#[ignore = "needs weed and curl"]
+fn soak_the_retry_of_a_conditional_write_conflicts_only_if_the_first_attempt_had_an_effect() {
+    let steps =
+        "echo $(put a one 'If-None-Match: *') $(put a two 'If-None-Match: *') $(s3 a); exit 1";
+    let target = Target::new(STORE, &[("tests/singleton_driver_a", &format!("{S3}{steps}"))]);
+    for (fault, expected) in [("fail with 500", "500 412 one"), ("refuse with 503", "503 200 two")]
+    {
+        let schedule = format!(
+            "nodes 1 quiet survives bad-replies
+             @0ms intercept the 1st reply of s3 to clients and {fault}
+             @0ms run singleton_driver_a"
+        );
+        target.replay(&schedule, 1, expected);
+    }
+}
