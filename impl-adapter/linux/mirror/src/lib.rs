@@ -60,6 +60,8 @@ struct Log {
     earlier: Vec<String>,
     /// Whether the next sync of a range must sync all, because a power loss [cuts the log](cut_logs).
     has_unsynced_length: bool,
+    /// The step that has made a sync fail, and the length of the log at that time.
+    failed_sync: Option<(usize, usize)>,
 }
 
 impl Log {
@@ -67,7 +69,7 @@ impl Log {
     fn new(name: &str, created: u32, life: u32) -> Log {
         let in_life = |life| if life == 0 { name.to_owned() } else { format!("{name}~{life}") };
         let earlier = (created..life).map(in_life).collect();
-        Log { name: in_life(life), earlier, has_unsynced_length: false }
+        Log { name: in_life(life), earlier, has_unsynced_length: false, failed_sync: None }
     }
 
     /// Reports mention a file by its first name and its number.
@@ -87,6 +89,17 @@ impl Log {
     /// after their size and the length at which the first log contains them too.
     fn sync<N: Node>(&mut self, range: Option<Vec<u8>>, covered: Option<&usize>, io: &mut Io<N>) {
         self.sync_earlier(io);
+        // Linux marks the pages clean that it could not write. Any later write counts here as making all of them dirty.
+        let is_unchanged =
+            |(_, length): &(usize, usize)| *length == io.disk().read(&self.name).len();
+        if let Some((step, _)) = self.failed_sync.filter(is_unchanged) {
+            let name = self.name.rsplit_once('#').map_or(&*self.name, |(name, _)| name);
+            let text =
+                format!("`{name}`: the sync after the failed one succeeded, but wrote nothing");
+            io.disk().report_failed_call(step, text);
+            let synced = io.disk().synced_length(&self.name);
+            return io.disk().sync_up_to(&self.name, synced);
+        }
         if let Some(length) = covered.filter(|_| range.is_none()) {
             return io.disk().sync_up_to(&self.name, *length);
         }
@@ -260,6 +273,11 @@ impl Mirror {
                 self.names.sync(operation, io);
             }),
             (Operation::FailedSync { file, .. }, _) => {
+                let stays_clean = io.host.kernel.has(KernelBehaviour::CleanAfterFailedSync);
+                if let Some(log) = self.files.get_mut(file).filter(|_| stays_clean) {
+                    let length = io.disk().read(&log.name).len();
+                    log.failed_sync = io.disk().error_step(true).map(|step| (step, length));
+                }
                 // A file without a name has no log before its first write.
                 let is_of_names = self.names.disk.current().is_directory(*file)
                     || !io.host.kernel.has(KernelBehaviour::DirectorySyncs);

@@ -66,6 +66,8 @@ behaviours! {
     6 => ProgressRules,
     /// On a `Disk`, only the sync of a log makes its truncation durable, and not the sync of any name.
     7 => UnsavedTruncations,
+    /// After a failed sync of a real file, another one saves nothing unless the file was written in between.
+    7 => CleanAfterFailedSync,
 }
 
 /// A version of the simulated kernel. The default is the latest.

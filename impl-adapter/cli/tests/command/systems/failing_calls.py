@@ -44,7 +44,10 @@ def save(values):
         text = b"" if "short-write" in MISTAKES else text[count:]
     with ignoring("truncation"):
         os.ftruncate(file, length)
-    os.fsync(file)
+    with ignoring("repeated-sync"):
+        os.fsync(file)
+    if "repeated-sync" in MISTAKES:
+        os.fsync(file)
     try:
         os.close(file)
     except OSError:

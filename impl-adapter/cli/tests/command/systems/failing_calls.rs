@@ -47,6 +47,7 @@ fn soak_a_search_finds_each_other_overlooked_result() {
         ("crashes", "open", " open", "`values`: the open failed with EIO"),
         ("crashes", "truncation", "next truncation", "`next`: the truncation failed with EIO"),
         ("power-loss", "directory-sync", "sync", "lost acknowledged write"),
+        ("power-loss", "repeated-sync", "sync", "succeeded, but wrote nothing"),
         ("", "close", "next close", "`next`: the close failed with EIO"),
         ("", "removal", "next removal", "`lock`: the removal failed with EIO"),
     ] {

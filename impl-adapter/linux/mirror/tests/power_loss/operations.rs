@@ -4,7 +4,7 @@ use super::{LATEST, after_steps, create, write};
 use schism::spec::kv::PutGet;
 use schism::{Event, Io, Node, Trace};
 use schism_core::fault::FileOperation;
-use schism_files_core::{Operation, ROOT};
+use schism_files_core::{Content, Operation, ROOT};
 use schism_files_mirror::Mirror;
 use schism_recording::trace::EventKind;
 use schism_simulator::{Nodes, Recording, RunMode};
@@ -144,6 +144,21 @@ fn a_search_aims_at_a_directory_only_if_the_program_syncs_one() {
     };
     assert!(!has_point(&[create("a", 1), write(0, b"x"), SYNC_FILE]));
     assert!(has_point(&[create("a", 1), write(0, b"x"), SYNC_FILE, SYNC_DIRECTORY]));
+}
+
+#[test]
+fn a_repeated_sync_saves_the_data_of_a_failed_one_only_after_another_write() {
+    let steps = "@1ms crash n1; @2ms disk n1 fails its next sync; @3ms restart n1; \
+                 @4ms power-loss n1; @5ms restart n1";
+    let length_after = |version, between: &[Operation]| {
+        let failed =
+            [create("a", 1), write(0, b"x"), Operation::FailedSync { file: 1, percent: 0 }];
+        let life = [&failed, between, &[SYNC_FILE]].concat();
+        after_steps(&[Vec::new(), life], version, steps).0.content(1).map(Content::length)
+    };
+    assert_eq!(length_after(LATEST, &[]), Some(0));
+    assert_eq!(length_after(LATEST, &[write(1, b"y")]), Some(2));
+    assert_eq!(length_after(6, &[]), Some(1));
 }
 
 #[test]

@@ -879,16 +879,17 @@ impl<'a, Op> Table<'a, Op> {
     fn add_call_faults(&mut self, point: &Point, faults: Vec<(Name, DiskFault)>) {
         self.when = time_before(point);
         for (name, what) in faults {
-            for (tier, is_quiet) in [(0, true), (1, false)] {
-                let earlier = self.entries.len();
-                self.add(name, tier, Brief, Fault::Disk { node: self.victim.clone(), what });
-                for entry in &mut self.entries[earlier..] {
-                    entry.is_quiet = is_quiet;
-                    entry
-                        .ends
-                        .retain(|end| end.kind().is_none() || is_quiet != misleads_node(what));
-                }
-            }
+            self.add_call_fault((name, 0), what, true);
+            self.add_call_fault((name, 1), what, false);
+        }
+    }
+
+    fn add_call_fault(&mut self, (name, tier): (Name, u8), what: DiskFault, is_quiet: bool) {
+        let earlier = self.entries.len();
+        self.add(name, tier, Brief, Fault::Disk { node: self.victim.clone(), what });
+        for entry in &mut self.entries[earlier..] {
+            entry.is_quiet = is_quiet;
+            entry.ends.retain(|end| end.kind().is_none() || is_quiet != misleads_node(what));
         }
     }
 
@@ -907,6 +908,13 @@ impl<'a, Op> Table<'a, Op> {
         } else {
             let lasts = self.cluster.lengths.with_requests(Long);
             self.add(Name::SlowSync, 1, Long, disk(DiskFault::Slow { by: lasts, lasts }));
+            if self.cluster.has_kernel {
+                self.add_call_fault(
+                    (Name::FailedCall(call), 0),
+                    DiskFault::failure(nth, call, 0),
+                    true,
+                );
+            }
         }
     }
 }

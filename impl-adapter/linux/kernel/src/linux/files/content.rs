@@ -57,6 +57,8 @@ pub(crate) struct OpenFile {
     pub(super) container: Option<usize>,
     /// Set if that container has not changed it.
     pub(super) base: Option<Rc<BaseFile>>,
+    /// Whether a sync through another description has failed, which its next sync reports too; see fsync(2).
+    pub(super) has_sync_error: bool,
     /// Of a directory that is being read: its entries, and the index of the next one.
     pub(super) listing: Option<(Vec<Vec<u8>>, usize)>,
 }

@@ -210,6 +210,7 @@ impl Kernel {
             is_special: false,
             container: self.files.containers.index_for(&place.path),
             base: Some(Rc::clone(base)),
+            has_sync_error: false,
             listing: None,
         })))
     }
@@ -273,6 +274,7 @@ impl Kernel {
             is_special: false,
             container: self.files.containers.index_for(path),
             base: None,
+            has_sync_error: false,
             listing: None,
         })
     }
@@ -420,6 +422,7 @@ impl Kernel {
             is_special: true,
             container: None,
             base: None,
+            has_sync_error: false,
             listing: None,
         })))
     }

@@ -89,6 +89,11 @@ impl Kernel {
         other: &dyn Fn(&mut Kernel) -> CallResult,
     ) -> CallResult {
         invariant!(sync.began <= self.clocks.now, "a sync ends before its start");
+        let own = sync.scope.file().and_then(|id| self.file(id).ok());
+        let number = own.as_ref().filter(|file| !file.is_directory).map(|file| file.number);
+        if own.is_some_and(|file| std::mem::take(&mut file.has_sync_error)) {
+            return fail(libc::EIO);
+        }
         self.record_mapped_writes();
         self.files.folder.limit_next_sync(sync.id);
         let result = match sync.scope.clone() {
@@ -100,6 +105,14 @@ impl Kernel {
             Scope::Other => other(self),
         };
         self.files.folder.limit_next_sync(None);
+        if result.is_err() && self.boot.has(KernelBehaviour::CleanAfterFailedSync) {
+            for id in self.descriptors.open_objects() {
+                if let Ok(file) = self.file(id) {
+                    file.has_sync_error |=
+                        Some(file.number) == number && Some(id) != sync.scope.file();
+                }
+            }
+        }
         result
     }
 
