@@ -127,6 +127,7 @@ pub fn is_of_moves(name: &str) -> bool {
 fn impossible_disturbance(own: &Disturbance) -> Option<String> {
     if own.name == REMOVE_MEMBER
         || own.name == LINK_RESETS
+        || own.name == schism_core::fault::BAD_REPLIES
         || is_version_change(&own.name)
         || is_action_word(&own.name)
     {

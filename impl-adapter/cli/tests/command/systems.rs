@@ -6,6 +6,8 @@ mod actions;
 mod answers;
 #[cfg(simulated_kernel)]
 mod availability;
+#[cfg(simulated_kernel)]
+mod bad_replies;
 mod blame;
 mod both_times;
 #[cfg(simulated_kernel)]

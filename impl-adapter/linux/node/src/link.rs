@@ -38,6 +38,13 @@ impl Message {
             Content::ExitConfirmed { .. } => &[],
         }
     }
+
+    /// Replaces each of the last packets of a process that has ended. Other messages stay as they are.
+    pub fn replace_remains(&mut self, replace: impl FnMut(Packet) -> Vec<Packet>) {
+        if let Content::Exited { remains, .. } = &mut self.0 {
+            *remains = std::mem::take(remains).into_iter().flat_map(replace).collect();
+        }
+    }
 }
 
 impl fmt::Debug for Message {

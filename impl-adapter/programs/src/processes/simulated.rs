@@ -301,6 +301,7 @@ fn verify_disturbance(system: &Topology, name: &str) -> Result<(), Error> {
             .map_err(|reason| Error::new(format!("`{name}` is impossible: {reason}"))),
         Some(_) => Ok(()),
         None if name == LINK_RESETS || PendingDiskFaults::LIMITS.contains(&name) => Ok(()),
+        None if name == schism_core::fault::BAD_REPLIES => Ok(()),
         None if name == REMOVE_MEMBER || is_version_change(name) || is_action_word(name) => Ok(()),
         None => Err(Error::new(format!("the disturbance `{name}` is not simulated"))),
     }

@@ -1,27 +1,35 @@
-//! Follows the connections of a simulated run, and decodes their requests and responses. It only reads packets, so it
-//! changes no run.
+//! Follows the connections of a simulated run, and decodes their requests and responses. That changes no run.
+//! Only the steps that [edit a reply](editing) change packets.
 //!
 //! A stream is decoded as its sender first transmits it. That happens in order, so nothing waits for a lost packet,
 //! and a response that never arrives is known, too.
 
 mod conversation;
 mod delivery;
+mod edited_stream;
+mod editing;
+mod errors;
 mod evidence;
 mod http1;
 mod http2;
 mod message;
+mod mysql;
 mod postgres;
 mod redis;
+mod relay;
 #[cfg(test)]
 mod tests;
+mod truncation;
 
 pub(super) use conversation::Conversation;
 pub(super) use evidence::Judging;
 pub(super) use message::Side;
 
 use delivery::{Calls, Delivery, PENDING_MAX};
+use editing::{Dependency, Editing};
 use evidence::{Response, TestRequests};
 use message::{Message, Part};
+use schism::history::Moment;
 use schism::{NodeId, Time};
 use schism_linux_kernel::{Header, JobId, Output, Packet, SegmentKind};
 use schism_recording::behaviour::{Account, Entry, Topic};
@@ -53,6 +61,7 @@ struct Connection {
     has_finished: [bool; 2],
     is_reset: [bool; 2],
     delivery: Option<Box<Delivery>>,
+    editing: Editing,
 }
 
 /// The things that a pass reports.
@@ -70,6 +79,8 @@ struct Counts {
     first_effect: Option<Time>,
     /// Whether a node has done so after a datagram, whose response cannot be told.
     has_effect_of_datagram: bool,
+    /// By the caller and the server.
+    dependencies: BTreeMap<[NodeId; 2], Dependency>,
 }
 
 /// The traffic of one run.
@@ -155,6 +166,23 @@ impl Connection {
         }
     }
 
+    /// Notes that a side accepts, closes or resets the connection.
+    fn note_flags(&mut self, side: Side, kind: SegmentKind, at: Moment, calls: &mut Calls) {
+        match kind {
+            // An earlier SYN may have met a reset that was lost.
+            SegmentKind::SynAck => self.is_reset[side as usize] = false,
+            SegmentKind::Fin => {
+                self.has_finished[side as usize] = true;
+                self.delivery.iter_mut().for_each(|it| it.close(side, at, false, calls));
+            }
+            SegmentKind::Reset if !self.is_reset[side as usize] => {
+                self.is_reset[side as usize] = true;
+                self.delivery.iter_mut().for_each(|it| it.reset(side, at, calls));
+            }
+            _ => {}
+        }
+    }
+
     /// Notes the arrival or the loss of a packet.
     fn end_passage(
         &mut self,
@@ -174,6 +202,9 @@ impl Connection {
             }
         };
         self.is_reset[receiver] |= has_arrived && header.kind == SegmentKind::Reset;
+        if side == Side::Client && matches!(passage.stage, PassageStage::Arrived { .. }) {
+            self.editing.note_arrival(header, size);
+        }
         let Some(delivery) = &mut self.delivery else { return };
         match (header.kind, has_arrived) {
             (SegmentKind::SynAck, true) => delivery.accept(calls),
@@ -241,6 +272,7 @@ impl Traffic {
             decoded: [0; 2],
             has_finished: [false; 2],
             is_reset: [false; 2],
+            editing: Editing::default(),
             delivery: (passage.is_recorded && (is_node || test.is_some()))
                 .then(|| Box::new(Delivery::new(ends, passage.at, &mut self.calls))),
         };
@@ -267,33 +299,19 @@ impl Traffic {
         let Some((id, side)) = self.find(passage.link, header) else { return };
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let was_closed = connection.is_closed();
-        match (header.kind, connection.test) {
-            (SegmentKind::SynAck, Some(job)) => {
-                self.counts.tests.entry(job).or_default().has_connected = true;
-                // If the server speaks first, the connection itself is the request.
-                self.counts.waiting.entry(id).or_insert(passage.at.time);
-            }
-            (SegmentKind::Fin, _) => {
-                connection.has_finished[side as usize] = true;
-                if let Some(delivery) = &mut connection.delivery {
-                    delivery.close(side, passage.at, false, &mut self.calls);
-                }
-            }
-            (SegmentKind::Reset, _) if !connection.is_reset[side as usize] => {
-                connection.is_reset[side as usize] = true;
-                connection
-                    .delivery
-                    .iter_mut()
-                    .for_each(|it| it.reset(side, passage.at, &mut self.calls));
-            }
-            _ => {}
+        if let (SegmentKind::SynAck, Some(job)) = (header.kind, connection.test) {
+            self.counts.tests.entry(job).or_default().has_connected = true;
+            // If the server speaks first, the connection itself is the request.
+            self.counts.waiting.entry(id).or_insert(passage.at.time);
         }
-        if header.kind == SegmentKind::SynAck {
-            // An earlier SYN may have met a reset that was lost.
-            connection.is_reset[side as usize] = false;
-        }
+        connection.note_flags(side, header.kind, passage.at, &mut self.calls);
         if let Some(messages) = connection.read(side, header.position, &packet.bytes) {
             connection.count((side, passage.at.time), &messages, &mut self.counts);
+            if side == Side::Server && id.0.0 <= self.nodes {
+                let replies =
+                    self.counts.dependencies.entry([id.0, connection.server]).or_default();
+                replies.can_fail |= connection.conversation.can_get_errors();
+            }
             if connection.test.is_some() && side == Side::Client {
                 self.counts.waiting.entry(id).or_insert(passage.at.time);
             } else {

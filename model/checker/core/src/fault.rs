@@ -18,6 +18,7 @@ mod manual_step;
 mod nemesis;
 mod preemption;
 mod region;
+mod server_error;
 mod stored_data;
 mod whole_system;
 
@@ -34,7 +35,7 @@ pub use hazard::{Hazard, OperatorStep};
 pub use host::{
     EventReport, FactSource, HostFault, HostState, MemoryLimit, Seen, SupervisedExit, WakeUp,
 };
-pub use interception::SplitWrite;
+pub use interception::{BAD_REPLIES, ReplyPart, SplitWrite};
 pub use interception::{Caller, Interception, ReplyKind, ReplyLoss, Segment};
 pub use manual_step::{Endpoint, ManualStep};
 pub(crate) use nemesis::one_word;
@@ -46,6 +47,8 @@ pub use preemption::{
 };
 pub use region::RegionFault;
 pub use schism_base::disk_call::DiskCall;
+#[doc(hidden)]
+pub use server_error::ServerError;
 pub use stored_data::KeptData;
 pub use stored_data::{DamageKind, FilePattern, KeptPages};
 pub use whole_system::{DOWNGRADES, NamedNode, TO_THE_END, TestKind, UPGRADES, is_version_change};

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 mod expectation_text;
 mod formation;
+mod interception_text;
 pub(crate) mod lexer;
 mod parse;
 mod parse_step;

@@ -88,10 +88,13 @@ pub enum Topic {
     Control,
     /// An [`Escape`] of a simulated node, which its note describes. It is completed if the check allows it.
     Escape,
+    /// A role that has replied to another role. It is completed by a run in which it returns an injected error, and
+    /// skipped by a run in which Schism has decoded no request that can get one.
+    Dependency,
 }
 
 impl Topic {
-    const WORDS: [(Topic, &str); 25] = [
+    const WORDS: [(Topic, &str); 26] = [
         (Topic::Fault, "fault"),
         (Topic::Command, "command"),
         (Topic::Operation, "operation"),
@@ -117,6 +120,7 @@ impl Topic {
         (Topic::Request, "request"),
         (Topic::Control, "control"),
         (Topic::Escape, "escape"),
+        (Topic::Dependency, "dependency"),
     ];
 
     /// Its name in JSON.
@@ -348,8 +352,8 @@ impl Account {
         };
         // These are warnings.
         let is_wanted = |topic: Topic| {
-            use Topic::{Action, Detection, Escape, Reach, Request, Service};
-            ![Action, Detection, Escape, Service, Reach, Request].contains(&topic)
+            use Topic::{Action, Dependency, Detection, Escape, Reach, Request, Service};
+            ![Action, Dependency, Detection, Escape, Service, Reach, Request].contains(&topic)
                 && is_wanted(topic)
         };
         let untried = self.entries().filter(|(topic, _, it)| is_wanted(*topic) && is_untried(it));
@@ -424,6 +428,7 @@ impl Account {
             .chain(self.raised.lines())
             .chain(self.error_warnings())
             .chain(self.service_notes())
+            .chain(self.dependency_notes())
             .collect()
     }
 }

@@ -1,6 +1,6 @@
 //! The moments of a run at which a fault can interrupt a node, and the share of them that a search has covered.
 
-use schism_core::fault::{CrashPoint, DiskCall, FileCall};
+use schism_core::fault::{CrashPoint, DiskCall, FileCall, ServerError};
 use schism_history::id::NodeId;
 use schism_history::numbers::{format_count, format_number};
 use schism_history::time::Time;
@@ -44,7 +44,11 @@ pub enum PointEffect {
         /// The kind of request, if its protocol is known.
         request: Option<String>,
         nth: u32,
+        /// Whether a step can cut it short or slow it down.
+        is_editable: bool,
     },
+    /// A request arrives that can get these errors. `nth` counts those of its kind and caller at this instant, from 1.
+    Request { caller: Option<NodeId>, request: String, nth: u32, errors: Vec<ServerError> },
     /// The response of a node without connections to a client.
     Answer,
     /// An operation on a file. The numbers count the operations of its kind at this instant, from 1.
@@ -74,7 +78,9 @@ impl PointEffect {
     pub const fn peer(&self) -> Option<NodeId> {
         match *self {
             PointEffect::Message { to, .. } | PointEffect::Connection { to } => Some(to),
-            PointEffect::Reply { caller: peer, .. } | PointEffect::Timer { closes: peer } => peer,
+            PointEffect::Reply { caller: peer, .. }
+            | PointEffect::Request { caller: peer, .. }
+            | PointEffect::Timer { closes: peer } => peer,
             PointEffect::Answer
             | PointEffect::Disk { .. }
             | PointEffect::Call { .. }

@@ -70,6 +70,21 @@ pub struct Call {
     pub is_one_way: bool,
     /// The first end of its connection.
     pub closing: Option<Closing>,
+    /// The change that a step has made to its response.
+    pub fault: Option<ReplyFault>,
+}
+
+/// The effect of a step `intercept` on the bytes of a response.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ReplyFault {
+    /// The request had no effect, and got an error.
+    Refused,
+    /// An error took the place of the server's response, which had this status.
+    Replaced(String),
+    /// Another fault happened after this number of bytes.
+    Truncated(u64),
+    /// It was sent in small pieces.
+    Slowed,
 }
 
 /// A FIN or a reset.
@@ -99,6 +114,7 @@ impl Call {
             is_rejected,
             is_one_way: false,
             closing: None,
+            fault: None,
         }
     }
 

@@ -9,6 +9,7 @@
 //!
 //! The cases and their order depend only on the system. Runs repeat, so a case has its base run up to its first fault.
 
+mod bad_replies;
 mod base_runs;
 mod catch_up;
 mod cluster;
@@ -200,6 +201,9 @@ impl<Op: Clone + PartialEq + Display> Enumeration<Op> {
     pub fn new(survey: &Survey<'_, Op>, start: Progress) -> Enumeration<Op> {
         let mut cluster = describe(survey);
         let runs = make_base_runs(survey, &mut cluster);
+        let is_call =
+            |it: &Point| matches!(it.seen.effect, PointEffect::Reply { caller: Some(_), .. });
+        cluster.has_calls_between_nodes = runs.points.iter().any(is_call);
         let (singles, points) = list_singles(&cluster, &runs);
         let mut all = Enumeration {
             final_commands: survey.parts.commands(TestKind::is_final),
@@ -608,6 +612,7 @@ fn describe<Op>(survey: &Survey<'_, Op>) -> Cluster<Op> {
         is_read: source.operations.is_read,
         read_back: source.operations.read_back,
         representatives: Vec::new(),
+        has_calls_between_nodes: false,
         writers: Vec::new(),
         classes: Vec::new(),
     }

@@ -114,7 +114,7 @@ pub(crate) enum DeferredAction {
     RollingRestart { node: NodeId, step: usize, up: bool },
     /// A temporary fault on a link ends.
     EndLinkFault { step: usize },
-    /// The first message in the queue of a link with limited bandwidth leaves.
+    /// The first message in the queue of a link with limited bandwidth leaves, or the next piece of a slow reply.
     SendQueued { step: usize },
     /// Flapping links fail or recover, until the given time.
     Flap { step: usize, every: Duration, until: Time },

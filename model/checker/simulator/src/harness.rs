@@ -48,6 +48,11 @@ pub trait Harness<N: Node> {
         None
     }
 
+    /// The editor of the replies between programs, if there is one.
+    fn editor(&self) -> Option<&dyn super::ReplyEditor<N::Message>> {
+        None
+    }
+
     /// Prepares the cluster after all nodes have started. Then the record and the time of the run begin
     /// anew. The clocks of the nodes go on, and their messages stay on their way. Their seeds change.
     fn set_up(&self, _run: &mut Run<'_, '_, N>) {}

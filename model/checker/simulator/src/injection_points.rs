@@ -4,7 +4,9 @@
 use super::Simulator;
 use super::programs::may_be_torn;
 use schism_core::disk::SeenCall;
-use schism_core::fault::{CrashPoint, DiskCall, FaultKind, FileCall, Segment, without_numbers};
+use schism_core::fault::{
+    CrashPoint, DiskCall, FaultKind, FileCall, Segment, ServerError, without_numbers,
+};
 use schism_core::group::GroupReport;
 use schism_core::node::{Effect, Node};
 use schism_history::id::NodeId;
@@ -55,6 +57,8 @@ enum Counted {
     Effect(u8),
     Packet(NodeId),
     Reply(NodeId),
+    /// The requests of one kind that arrive from a caller.
+    Request(NodeId, String),
     /// The operations on the files of one pattern, or on all files.
     File(FileCall, Option<String>),
     /// Likewise, for the calls that can fail.
@@ -62,6 +66,12 @@ enum Counted {
 }
 
 impl PointRecorder {
+    fn advance_to(&mut self, now: Time) {
+        if std::mem::replace(&mut self.instant, now) != now {
+            self.earlier.clear();
+        }
+    }
+
     /// Returns the number of such things of this node at this instant, from 1.
     fn count(&mut self, node: NodeId, what: Counted) -> u32 {
         *self.earlier.entry((node, what)).and_modify(|count| *count += 1).or_insert(1)
@@ -83,14 +93,10 @@ impl<N: Node> Simulator<'_, N> {
     /// Lists the effects of a node's event, before any of them is carried out.
     #[cold]
     pub(super) fn list_points(&mut self, node: NodeId) {
-        let is_over = self.phase.quiesce.is_some()
-            || self.phase.checks_availability
-            || self.trace.remarks.feedback.injection_points.len() >= POINTS_MAX;
+        let is_over = self.has_all_points();
         let calls = self.process(node).io.stored_files.seen_calls.as_mut().map(std::mem::take);
         let Some(mut recorder) = self.recorders.points.take_if(|_| !is_over) else { return };
-        if std::mem::replace(&mut recorder.instant, self.now) != self.now {
-            recorder.earlier.clear();
-        }
+        recorder.advance_to(self.now);
         let effects = std::mem::take(&mut self.process(node).io.effects);
         if self.process(node).io.host.is_simulated {
             self.list_timer(&mut recorder, node, &effects);
@@ -156,6 +162,34 @@ impl<N: Node> Simulator<'_, N> {
                 crash_point: None,
             });
         }
+    }
+
+    fn has_all_points(&self) -> bool {
+        self.phase.quiesce.is_some()
+            || self.phase.checks_availability
+            || self.trace.remarks.feedback.injection_points.len() >= POINTS_MAX
+    }
+
+    /// Lists a request that has just arrived at a server, and that can get these errors.
+    pub(super) fn list_request(
+        &mut self,
+        [node, caller]: [NodeId; 2],
+        request: &str,
+        errors: &[ServerError],
+    ) {
+        let is_wanted = !self.has_all_points() && !errors.is_empty();
+        let Some(recorder) = self.recorders.points.as_mut().filter(|_| is_wanted) else { return };
+        recorder.advance_to(self.now);
+        let effect = PointEffect::Request {
+            caller: (caller.index() < self.processes.len()).then_some(caller),
+            request: request.to_owned(),
+            nth: recorder.count(node, Counted::Request(caller, request.to_owned())),
+            errors: errors.to_vec(),
+        };
+        let (role, at) = (self.processes[node.index()].reported.role.name, self.now);
+        let kind = Seed(8).fork_by_hash((request, errors)).0;
+        let point = InjectionPoint { node, role, at, effect, kind, crash_point: None };
+        self.trace.remarks.feedback.injection_points.push(point);
     }
 
     fn has_unsynced_cut(&self, recorder: &PointRecorder, node: NodeId) -> bool {
@@ -300,6 +334,7 @@ impl<N: Node> Simulator<'_, N> {
         }
         recorder.last_data.insert(segment.ends, (self.now, index));
         let nth = recorder.count(node, Counted::Reply(to));
-        Some((PointEffect::Reply { caller: peer, request, nth }, kind))
+        let is_editable = self.editor().is_some();
+        Some((PointEffect::Reply { caller: peer, request, nth, is_editable }, kind))
     }
 }

@@ -44,6 +44,7 @@ use step_plan::StepPlan;
 mod abstract_state;
 mod admin_requests;
 mod availability;
+mod bad_replies;
 mod capture;
 mod claim_guard;
 mod clients;
@@ -94,6 +95,7 @@ mod warnings;
 mod withholding;
 
 pub use availability::ProbeTest;
+pub use bad_replies::{ChooseError, Relayed, ReplyEdit, ReplyEditor};
 pub use capture::{
     Capture, CapturedPacket, DebugRequest, NewMachines, PacketFate, Passage, PassageStage,
     RecordedMachine, TrafficObserver,

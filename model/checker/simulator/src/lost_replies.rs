@@ -1,17 +1,20 @@
 //! Carries out the step `intercept`, which loses a reply after its request has arrived, and shows replies to the search
-//! as injection points.
+//! as injection points. The forms that change the bytes of a reply are in [`super::bad_replies`].
 
+use super::bad_replies::Hit;
 use super::process::{DownCause, PendingCrash};
 use super::run_step::{FaultStart, NOTE_NOT_TRIGGERED, NoEffectReason};
 use super::{MessageInTransit, Simulator};
 use schism_base::invariant;
-use schism_core::fault::{Caller, CrashPoint, EffectKind, Interception, LINK_RESETS, LinkFault};
-use schism_core::fault::{Fault, ReplyKind, ReplyLoss, Seen, Segment};
+use schism_core::fault::{Caller, CrashPoint, EffectKind, Interception, LinkFault};
+use schism_core::fault::{Fault, ReplyKind, ReplyLoss, ReplyPart, Seen, Segment};
 use schism_core::node::{Effect, Node};
 use schism_history::id::NodeId;
+use schism_history::numbers::format_count;
 use schism_history::seed::{Ratio, Seed};
 use schism_history::time::Time;
 use schism_recording::trace::{EventKind, LossCause};
+use schism_recording::traffic::ReplyFault;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -20,12 +23,18 @@ use std::time::Duration;
 const CUT_EVENTS_MAX: u64 = 10_000;
 /// The first replies of a connection are kinds of their own, because they belong to handshakes and logins.
 const DISTINCT_REPLIES: u32 = 4;
+/// A lasting error ends after this number of requests, because some callers repeat theirs without a pause.
+const LASTING_ERRORS_MAX: u32 = 30;
 
 /// The steps `intercept` that wait for a reply, and the cuts that they have begun.
 #[derive(Default)]
 pub(super) struct LostReplies {
     waiting: Vec<WaitingStep>,
     cuts: Vec<Cut>,
+    /// The steps that wait for the outcome of their edits.
+    pub edits: Vec<Hit>,
+    /// Whether any connection has been edited. Its packets must be translated until it ends.
+    pub is_relaying: bool,
 }
 
 struct WaitingStep {
@@ -37,9 +46,20 @@ struct WaitingStep {
     /// The kinds of requests whose replies it has let pass.
     other_kinds: Vec<String>,
     is_note_full: bool,
+    /// Set once a lasting error has begun.
+    outage: Option<Outage>,
 }
 
-/// A reply that is blocked until its caller gives up.
+/// The time in which each request that matches gets an error.
+#[derive(Clone, Copy)]
+struct Outage {
+    until: Time,
+    /// The number of events before it, and of the requests that have got the error.
+    events: u64,
+    errors: u32,
+}
+
+/// A reply that is blocked or slow until its caller gives up.
 struct Cut {
     step: usize,
     loss: ReplyLoss,
@@ -54,6 +74,11 @@ struct Cut {
 /// Whether the reply, and the later messages of its link, arrive when the fault ends.
 const fn keeps_messages(loss: ReplyLoss) -> bool {
     matches!(loss, ReplyLoss::Hold(_) | ReplyLoss::Delay(_) | ReplyLoss::Pause(_))
+}
+
+/// Whether it affects the other connections of its link, too.
+const fn blocks_link(loss: ReplyLoss) -> bool {
+    !matches!(loss, ReplyLoss::Stall(_) | ReplyLoss::Abandon | ReplyLoss::Trickle { .. })
 }
 
 impl WaitingStep {
@@ -104,8 +129,13 @@ impl<N: Node> Simulator<'_, N> {
             }
             _ => unreachable!(),
         };
-        if what.loss == ReplyLoss::Reset && ReplyLoss::reset_word(&self.schedule.claim).is_none() {
-            return Err(format!("the fault model does not name {LINK_RESETS}"));
+        if let Some(word) = what.loss.words().first()
+            && what.loss.word_in(&self.schedule.claim).is_none()
+        {
+            return Err(format!("the fault model does not name {word}"));
+        }
+        if what.edits_reply() && self.editor().is_none() {
+            return Err("only the replies of a target file's programs can be changed".to_owned());
         }
         if what.caller == Caller::Clients && keeps_messages(what.loss) {
             return Err("only a reply to a node can be held back".to_owned());
@@ -114,8 +144,9 @@ impl<N: Node> Simulator<'_, N> {
             self.may_go_down(server.ok_or("a pause needs the node that replies")?)?;
         }
         if what.loss == ReplyLoss::Crash {
-            let id = server.ok_or("a crash needs the node that replies")?;
-            self.may_go_down(id)?;
+            self.may_go_down(server.ok_or("a crash needs the node that replies")?)?;
+        }
+        if let (ReplyLoss::Crash, None, Some(id)) = (what.loss, what.part, server) {
             let point = CrashPoint::Before(EffectKind::Answer);
             self.process(id).pending_crash = Some(PendingCrash {
                 point,
@@ -131,6 +162,7 @@ impl<N: Node> Simulator<'_, N> {
             what: what.clone(),
             other_kinds: Vec::new(),
             is_note_full: false,
+            outage: None,
         });
         Ok(server.map_or(FaultStart::LaterAnywhere, FaultStart::Later))
     }
@@ -158,56 +190,89 @@ impl<N: Node> Simulator<'_, N> {
                             .replies
                             .cuts
                             .iter()
-                            .all(|cut| cut.link != [server, caller])
+                            .all(|cut| cut.link != [server, caller] || !blocks_link(cut.loss))
                 }
             }
     }
 
-    /// Counts a reply for the selected steps, and removes the first one that has waited for it.
-    fn take_due_step(
+    /// Counts a reply for the steps that `is_selected` accepts by their faults and numbers, and removes the first one
+    /// that has waited for it.
+    pub(super) fn take_due_step(
         &mut self,
         link: [NodeId; 2],
-        body: &N::Message,
-        is_selected: impl Fn(&WaitingStep) -> bool,
-    ) -> Option<(usize, ReplyLoss)> {
-        self.transport.replies.waiting.first()?;
-        let (request, is_for_node) = (self.kind_of_request(link, body), !self.is_operator(link[1]));
-        let mut due = None;
+        request: Option<String>,
+        is_selected: impl Fn(&Interception, usize) -> bool,
+    ) -> Option<Hit> {
+        let is_for_node = !self.is_operator(link[1]);
+        let (mut due, now) = (None, self.now);
+        self.transport.replies.waiting.retain(|it| it.outage.is_none_or(|it| now < it.until));
         for (index, waiting) in self.transport.replies.waiting.iter_mut().enumerate() {
-            if is_selected(waiting)
+            if is_selected(&waiting.what, waiting.step)
                 && waiting.link[0].is_none_or(|server| server == link[0])
                 && waiting.link[1].map_or(is_for_node, |caller| caller == link[1])
             {
                 if waiting.what.request.is_none() || waiting.what.request == request {
                     waiting.what.nth = waiting.what.nth.saturating_sub(1);
                     due = due.or((waiting.what.nth == 0).then_some(index));
-                } else if let Some(note) =
-                    request.as_ref().and_then(|it| waiting.add_other_kind(it))
+                } else if let Some(note) = request
+                    .as_ref()
+                    .filter(|_| waiting.outage.is_none())
+                    .and_then(|it| waiting.add_other_kind(it))
                 {
                     self.plan.record(waiting.step).note = Some(note);
                 }
             }
         }
-        let WaitingStep { step, what, .. } = self.transport.replies.waiting.remove(due?);
-        self.plan.record(step).node = Some(link[0]);
+        let waiting = &mut self.transport.replies.waiting[due?];
+        let Interception { loss, part, .. } = waiting.what;
+        let hit = Hit { step: waiting.step, loss, part, link, request };
+        if let ReplyLoss::LastingError(_, lasts) = loss {
+            let first = Outage { until: now + lasts, events: self.trace.counts.events, errors: 0 };
+            waiting.outage.get_or_insert(first).errors += 1;
+        }
+        if waiting.outage.is_none_or(|it| it.errors == LASTING_ERRORS_MAX) {
+            self.transport.replies.waiting.remove(due?);
+        }
+        Some(hit)
+    }
+
+    /// Like [`Self::take_due_step`], for the first segment of a reply.
+    fn take_step_at_reply(
+        &mut self,
+        link: [NodeId; 2],
+        body: &N::Message,
+        is_selected: impl Fn(&Interception, usize) -> bool,
+    ) -> Option<Hit> {
+        self.transport.replies.waiting.first()?;
+        self.take_due_step(link, self.kind_of_request(link, body), is_selected)
+    }
+
+    /// Records that a step acts. `edit` is the change of the reply's bytes, if there is one.
+    pub(super) fn record_hit(&mut self, hit: &Hit, edit: Option<&ReplyFault>) {
+        let server = hit.link[0];
+        let is_first = !self.plan.record(hit.step).took_effect;
+        self.plan.record(hit.step).node = Some(server);
         self.plan.extend(self.now);
-        self.mark_effective(step);
-        self.describe_lost_reply(link, request, what.loss);
-        Some((step, what.loss))
+        self.mark_effective(hit.step);
+        if is_first && self.records_events() {
+            let text = self.describe_hit(hit, edit);
+            let is_lost = matches!(edit, None | Some(ReplyFault::Truncated(0)));
+            let label = if is_lost { "no reply" } else { "bad reply" };
+            self.trace.remarks.notes.push((label, format!("{text}, at {}", self.now)));
+            self.record(Some(self.order), Some(server), || EventKind::Note(text));
+        }
     }
 
     #[deny(clippy::wildcard_enum_match_arm)]
-    fn describe_lost_reply(&mut self, link: [NodeId; 2], request: Option<String>, loss: ReplyLoss) {
-        if !self.records_events() {
-            return;
-        }
+    fn describe_hit(&self, hit: &Hit, edit: Option<&ReplyFault>) -> String {
+        let Hit { link, loss, ref request, .. } = *hit;
         let [server, caller] =
             link.map(|id| match self.schedule.claim.named_nodes.get(id.index()) {
                 Some(node) => node.name.clone(),
                 None if self.is_operator(id) => "a client".to_owned(),
                 None => id.to_string(),
             });
-        let request = request.map_or("a request".to_owned(), |kind| format!("`{kind}`"));
+        let request = request.as_ref().map_or("a request".to_owned(), |kind| format!("`{kind}`"));
         let fault = match loss {
             ReplyLoss::Reset => "the connection was reset",
             ReplyLoss::Cut(_) => "the link back was cut",
@@ -215,11 +280,34 @@ impl<N: Node> Simulator<'_, N> {
             ReplyLoss::Lose(_) => "the link back began to lose messages",
             ReplyLoss::Pause(_) => "it was paused",
             ReplyLoss::Crash => "it crashed",
+            ReplyLoss::Close => "the connection was closed",
+            ReplyLoss::Abandon => "the connection fell silent for good",
+            ReplyLoss::Stall(_) => "the connection fell silent",
+            ReplyLoss::Trickle { bytes, .. } => {
+                let size = format_count(bytes.into(), "byte");
+                return format!(
+                    "{server} got {request} from {caller}, and replied in pieces of {size}"
+                );
+            }
+            ReplyLoss::Error(error) | ReplyLoss::LastingError(error, _) if error.is_refusal() => {
+                let error = error.word();
+                return format!("{request} from {caller} to {server} was refused with {error}");
+            }
+            ReplyLoss::Error(error) | ReplyLoss::LastingError(error, _) => {
+                let error = error.word();
+                return format!(
+                    "{server} handled {request} from {caller}, but {error} replaced its reply"
+                );
+            }
             _ => unreachable!(),
         };
-        let text = format!("{server} got {request} from {caller}, but {fault} as it replied");
-        self.trace.remarks.notes.push(("no reply", format!("{text}, at {}", self.now)));
-        self.record(Some(self.order), Some(link[0]), || EventKind::Note(text));
+        let time = match edit {
+            Some(ReplyFault::Truncated(bytes @ 1..)) => {
+                format!("after {} of its reply", format_count(*bytes, "byte"))
+            }
+            _ => "as it replied".to_owned(),
+        };
+        format!("{server} got {request} from {caller}, but {fault} {time}")
     }
 
     fn capture_lost_reply(&mut self, [from, to]: [NodeId; 2], body: &N::Message, cause: LossCause) {
@@ -232,12 +320,12 @@ impl<N: Node> Simulator<'_, N> {
     pub(super) fn reaches_reply(&mut self, id: NodeId, step: usize, effect: &Effect<N>) -> bool {
         let Effect::Send { to, body } = effect else { return false };
         let link = [id, *to];
-        let is_due = N::tcp_segment(body).is_some_and(|it| self.is_reply(link, body, it))
-            && self.take_due_step(link, body, |waiting| waiting.step == step).is_some();
-        if is_due {
-            self.capture_lost_reply(link, body, LossCause::Dropped);
-        }
-        is_due
+        let is_reply = N::tcp_segment(body).is_some_and(|it| self.is_reply(link, body, it));
+        let hit = is_reply.then(|| self.take_step_at_reply(link, body, |_, own| own == step));
+        let Some(hit) = hit.flatten() else { return false };
+        self.record_hit(&hit, None);
+        self.capture_lost_reply(link, body, LossCause::Dropped);
+        true
     }
 
     /// Returns the message that is sent in place of this one, if any.
@@ -245,39 +333,92 @@ impl<N: Node> Simulator<'_, N> {
     pub(super) fn intercept(&mut self, link: [NodeId; 2], body: N::Message) -> Option<N::Message> {
         let Some(segment) = N::tcp_segment(&body) else { return Some(body) };
         self.record_split_write(Some(link[0]), link[1], segment);
-        if self.is_reply(link, &body, segment) {
-            self.note_reply(link, &body, segment);
-            let may_pause =
-                !self.transport.replies.waiting.is_empty() && self.may_go_down(link[0]).is_ok();
-            let is_selected = |it: &WaitingStep| match it.what.loss {
-                ReplyLoss::Pause(_) => may_pause,
-                loss => loss != ReplyLoss::Crash,
-            };
-            if let Some((step, mut loss)) = self.take_due_step(link, &body, is_selected) {
-                let Some(&mut lasts) = loss.blocks_for() else {
-                    self.capture_lost_reply(link, &body, LossCause::Dropped);
-                    // The server learns of the reset when it sends its reply again.
-                    return N::reset_instead(&body);
-                };
-                self.begin_cut((step, loss), link, segment, lasts);
-            }
+        if !self.is_reply(link, &body, segment) {
+            return Some(body);
         }
-        // The clients share their machine with the operator, so only their connection is cut.
-        let is_hit = |cut: &Cut| cut.ends == segment.ends && self.now < cut.until;
-        if self.is_operator(link[1]) && self.transport.replies.cuts.iter().any(is_hit) {
-            self.capture_lost_reply(link, &body, LossCause::Cut);
-            return None;
+        self.note_reply(link, &body, segment);
+        let may_go_down =
+            !self.transport.replies.waiting.is_empty() && self.may_go_down(link[0]).is_ok();
+        let may_crash = may_go_down && self.process(link[0]).pending_crash.is_none();
+        let is_selected = |what: &Interception, _| match what.loss {
+            ReplyLoss::Pause(_) => may_go_down,
+            ReplyLoss::Crash => may_crash && what.part.is_some(),
+            loss => loss.error().is_none(),
+        };
+        let Some(mut hit) = self.take_step_at_reply(link, &body, is_selected) else {
+            return Some(body);
+        };
+        if hit.loss == ReplyLoss::Reset && self.transport.replies.is_relaying {
+            // The record needs the lost segment in its edited form.
+            hit.part.get_or_insert(ReplyPart::Bytes(0));
         }
+        if hit.part.is_some() || hit.loss.is_edit() {
+            self.begin_edit(hit, &body);
+            return Some(body);
+        }
+        self.record_hit(&hit, None);
+        self.lose_reply(&hit, body, segment)
+    }
+
+    /// Resets or blocks the connection of a segment. Returns the message that is sent in its place, if any.
+    pub(super) fn lose_reply(
+        &mut self,
+        hit: &Hit,
+        body: N::Message,
+        segment: Segment,
+    ) -> Option<N::Message> {
+        let Some(&mut lasts) = { hit.loss }.blocks_for() else {
+            self.capture_lost_reply(hit.link, &body, LossCause::Dropped);
+            // The server learns of the reset when it sends its reply again.
+            return N::reset_instead(&body);
+        };
+        self.begin_cut(hit, segment, lasts);
         Some(body)
     }
 
-    fn begin_cut(
+    /// Loses a message if only its connection is cut. That is always so for the clients, because they share their
+    /// machine with the operator.
+    #[inline]
+    pub(super) fn loses_on_silent_connection(
         &mut self,
-        (step, loss): (usize, ReplyLoss),
         link: [NodeId; 2],
-        reply: Segment,
-        lasts: Duration,
-    ) {
+        body: &N::Message,
+    ) -> bool {
+        let Some(segment) = N::tcp_segment(body) else { return false };
+        let is_hit = |cut: &Cut| {
+            let is_silent = matches!(cut.loss, ReplyLoss::Stall(_))
+                || (blocks_link(cut.loss) && self.is_operator(link[1]));
+            is_silent && cut.ends == segment.ends && self.now < cut.until
+        };
+        let is_lost = self.transport.replies.cuts.iter().any(is_hit);
+        if is_lost {
+            self.capture_lost_reply(link, body, LossCause::Cut);
+        }
+        is_lost
+    }
+
+    /// Continues the slow reply of this step, if it has one.
+    pub(super) fn send_next_piece(&mut self, step: usize) {
+        let cut = self.transport.replies.cuts.iter().find(|cut| cut.step == step);
+        if let Some(&Cut { loss: ReplyLoss::Trickle { bytes, every }, link, .. }) = cut {
+            match self.release_bytes(step, link, Some(bytes)) {
+                true => self.defer(every, super::DeferredAction::SendQueued { step }),
+                false => self.forget_cut(step),
+            }
+        }
+    }
+
+    /// Cancels all steps `intercept`.
+    pub(super) fn end_reply_faults(&mut self) {
+        let is_relaying = self.transport.replies.is_relaying;
+        self.transport.replies = LostReplies { is_relaying, ..LostReplies::default() };
+        if let Some(editor) = self.editor().filter(|_| is_relaying) {
+            editor.end_edits();
+        }
+    }
+
+    pub(super) fn begin_cut(&mut self, hit: &Hit, reply: Segment, lasts: Duration) {
+        let Hit { step, loss, link, .. } = *hit;
         invariant!(!self.has_cut(step), "step {step} blocks a second reply");
         invariant!(
             !keeps_messages(loss) || !self.is_operator(link[1]),
@@ -293,7 +434,7 @@ impl<N: Node> Simulator<'_, N> {
             let hold = Fault::Hold { from: link[0].into(), to: link[1].into() };
             let _ = self.apply_network_fault(step, &hold);
         }
-        if self.is_operator(link[1]) || keeps_messages(loss) {
+        if self.is_operator(link[1]) || keeps_messages(loss) || !blocks_link(loss) {
             self.defer(lasts, super::DeferredAction::EndLinkFault { step });
         } else {
             // Properties ask the network which links have faults.
@@ -304,7 +445,8 @@ impl<N: Node> Simulator<'_, N> {
 
     #[inline]
     pub(super) fn is_cut_at_reply(&self, link: [NodeId; 2]) -> bool {
-        self.transport.replies.cuts.iter().any(|cut| cut.link == link && !keeps_messages(cut.loss))
+        let is_cut = |cut: &Cut| blocks_link(cut.loss) && !keeps_messages(cut.loss);
+        self.transport.replies.cuts.iter().any(|cut| cut.link == link && is_cut(cut))
     }
 
     /// Ends the cut of a connection that its caller gives up with this message. The cut has then outlasted the caller's
@@ -335,19 +477,29 @@ impl<N: Node> Simulator<'_, N> {
         if let ReplyLoss::Pause(_) = loss {
             self.resume(server);
         }
+        if let ReplyLoss::Trickle { .. } = loss {
+            self.release_bytes(step, [server, caller], None);
+        }
         self.plan.extend(self.now);
         self.recorders.timeline.mark_changed();
     }
 
     pub(super) fn has_cut(&self, step: usize) -> bool {
-        self.transport.replies.cuts.iter().any(|cut| cut.step == step)
+        let LostReplies { cuts, waiting, .. } = &self.transport.replies;
+        let lasts = |it: &WaitingStep| it.outage.is_some_and(|outage| self.now < outage.until);
+        cuts.iter().any(|cut| cut.step == step)
+            || waiting.iter().any(|it| it.step == step && lasts(it))
     }
 
     /// The time at which the quiesce phase may begin.
     #[inline]
     pub(super) fn fault_phase_end(&self) -> Time {
-        let is_awaited = |cut: &&Cut| self.trace.counts.events < cut.events + CUT_EVENTS_MAX;
-        let ends = self.transport.replies.cuts.iter().filter(is_awaited).map(|cut| cut.until);
+        let LostReplies { cuts, waiting, .. } = &self.transport.replies;
+        let outages = waiting.iter().filter_map(|it| it.outage).map(|it| (it.events, it.until));
+        let all = cuts.iter().map(|cut| (cut.events, cut.until)).chain(outages);
+        let ends = all
+            .filter(|(events, _)| self.trace.counts.events < events + CUT_EVENTS_MAX)
+            .map(|(_, until)| until);
         ends.fold(self.plan.fault_phase_end(), Time::max)
     }
 

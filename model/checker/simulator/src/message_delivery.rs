@@ -21,9 +21,23 @@ use schism_recording::trace::{EventKind, LossCause, MessageFault, NoiseFault};
 use std::time::Duration;
 
 impl<N: Node> Simulator<'_, N> {
-    #[deny(clippy::wildcard_enum_match_arm)]
+    #[inline]
     pub(crate) fn send(&mut self, from: NodeId, to: NodeId, body: N::Message, key: u64) {
-        let Some(body) = self.intercept([from, to], body) else { return };
+        match self.intercept([from, to], body) {
+            Some(body) if self.transport.replies.is_relaying => {
+                self.send_edited([from, to], body, key);
+            }
+            Some(body) => self.transmit(from, to, body, key),
+            None => {}
+        }
+    }
+
+    /// Puts a message on its link.
+    #[deny(clippy::wildcard_enum_match_arm)]
+    pub(super) fn transmit(&mut self, from: NodeId, to: NodeId, body: N::Message, key: u64) {
+        if self.loses_on_silent_connection([from, to], &body) {
+            return;
+        }
         self.capture_sent([from, to], &body, key);
         if let Some(operator) = self.environment.operator.filter(|_| self.is_operator(to)) {
             return operator.receive(from, body, self.now);
@@ -198,8 +212,9 @@ impl<N: Node> Simulator<'_, N> {
         in_flight < IN_FLIGHT_PER_LINK * u64::from(self.schedule.nodes).pow(2)
     }
 
-    /// Sends the first message in the queue of a link with limited bandwidth.
+    /// Sends the next piece of a slow reply, or the first message in the queue of a link with limited bandwidth.
     pub(crate) fn send_queued(&mut self, step: usize) {
+        self.send_next_piece(step);
         let now = self.now;
         let found = self.transport.network.link_faults.iter_mut().find(|state| state.step == step);
         let Some((first, next)) = found.map(|state| state.pop_queued(now)) else { return };
@@ -280,6 +295,9 @@ impl<N: Node> Simulator<'_, N> {
         {
             let text = self.describe_message([from, to], &body);
             self.record(Some(sent), Some(to), || EventKind::Delivered { from, sent, text });
+        }
+        if self.may_edit_arrival(&body) {
+            return self.deliver_edited([from, to], body, (key, sent));
         }
         self.handle_event(to, Event::Message { from, body }, key, Some(sent));
     }

@@ -230,7 +230,7 @@ impl<N: Node> Simulator<'_, N> {
 
     /// Repairs all links, and delivers the messages that were held back.
     pub(super) fn end_network_faults(&mut self) {
-        self.transport.replies = super::lost_replies::LostReplies::default();
+        self.end_reply_faults();
         let arrives = self.now + self.schedule.timing.latency;
         for message in self.transport.network.end_all_faults() {
             let arrives = arrives + self.schedule.claim.region_latency(message.from, message.to);

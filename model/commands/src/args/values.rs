@@ -123,7 +123,8 @@ pub(super) fn nemesis(text: &str) -> Result<Nemesis, String> {
         let error = error.split(": expected one of").next().unwrap_or_default();
         format!(
             "{error}\nknown words are {},\n{},\n\
-             lookups, moves, connections, link-resets, task-panics, regions:N+N, down:N, everything, nothing",
+             lookups, moves, connections, link-resets, bad-replies, task-panics,\n\
+             regions:N+N, down:N, everything, nothing",
             some.join(", "),
             others.join(", ")
         )

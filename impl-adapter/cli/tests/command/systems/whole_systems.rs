@@ -41,7 +41,7 @@ impl Target {
         target
     }
 
-    fn write_program(&self, name: &str, content: &str) {
+    pub(super) fn write_program(&self, name: &str, content: &str) {
         self.write(name, content);
         let mode = fs::Permissions::from_mode(0o755);
         fs::set_permissions(self.0.path().join(name), mode).expect("we own it");

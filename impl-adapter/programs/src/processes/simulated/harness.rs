@@ -33,7 +33,7 @@ use backups::Restored;
 use schism::history::{Moment, Operation};
 use schism::internal::{RunPhase, Stopwatch, end_phase};
 use schism::seed::{Draws, Seed};
-use schism::{ClientId, Event, Io, Node, NodeId, RequestId, Schedule, Time};
+use schism::{ClientId, Io, Node, NodeId, RequestId, Schedule, Time};
 use schism_core::campaign::is_cancelled;
 use schism_core::run_options::RunOptions;
 use schism_core::schedule::Timing;
@@ -258,7 +258,7 @@ impl SystemHarness {
             serving: RefCell::new(Some(Vec::new())),
             logs: (0..schedule.nodes).map(|_| Log::default()).collect(),
             observations,
-            decodes_requests: system.system.is_application() || traffic::names_request(schedule),
+            decodes_requests: system.system.is_application() || traffic::needs_requests(schedule),
             fault_steps: traffic::fault_steps(schedule),
             last_look: RefCell::new(Stopwatch::start()),
             awaited: RefCell::default(),
@@ -436,7 +436,7 @@ impl SystemHarness {
                         });
                         drop(state);
                         run.announce_arrival(to, &body, has_more);
-                        run.handle(to, Event::Message { from: self.own_id(), body });
+                        run.deliver([self.own_id(), to], body);
                     }
                 },
             }
@@ -714,6 +714,10 @@ impl Harness<Server> for SystemHarness {
     }
 
     fn traffic(&self) -> Option<&dyn schism_simulator::TrafficObserver<Message>> {
+        Some(self)
+    }
+
+    fn editor(&self) -> Option<&dyn schism_simulator::ReplyEditor<Message>> {
         Some(self)
     }
 

@@ -1,12 +1,16 @@
 //! Recognises the protocol of a connection by its first bytes, and decodes both of its streams in bounded memory.
 
+use super::errors::{ErrorPlan, Request};
 use super::http1::Http1;
 use super::http2::{Http2, PREFACE};
 use super::message::{Decoder, Message, Messages, Obstacle, Part, Side};
-use super::message::{as_text, keep_start};
+use super::message::{append, as_text, keep_start};
+use super::mysql::MySql;
 use super::postgres::Postgres;
 use super::redis::Redis;
-use bytes::{Bytes, BytesMut};
+use super::truncation::Framing;
+use bytes::Bytes;
+use schism_core::fault::ServerError;
 use schism_core::secrets::hide_in_free_text;
 use schism_report::explain::format_count;
 
@@ -24,6 +28,8 @@ pub(in crate::processes) struct Conversation {
     port: u16,
     state: State,
     buffers: [Bytes; 2],
+    /// The positions of the buffers in their streams.
+    positions: [u64; 2],
     out: Messages,
 }
 
@@ -38,7 +44,13 @@ impl Conversation {
     pub(in crate::processes) fn new(port: u16, keeps_content: bool) -> Conversation {
         let mut out = Messages::default();
         out.keeps_content = keeps_content;
-        Conversation { port, state: State::Undetected, buffers: Default::default(), out }
+        Conversation {
+            port,
+            state: State::Undetected,
+            buffers: Default::default(),
+            positions: [0; 2],
+            out,
+        }
     }
 
     /// Takes the next bytes that a side has sent, and returns the messages that they complete or extend.
@@ -47,9 +59,7 @@ impl Conversation {
             turns.add(side, bytes, &mut self.out);
             return std::mem::take(&mut self.out.list);
         }
-        let mut input = BytesMut::from(std::mem::take(&mut self.buffers[side as usize]));
-        input.extend_from_slice(bytes);
-        let mut input = input.freeze();
+        let mut input = append(std::mem::take(&mut self.buffers[side as usize]), bytes);
         match self.decode(side, &mut input) {
             Ok(()) if input.is_empty() => {}
             Ok(()) => self.buffers[side as usize] = input,
@@ -77,7 +87,9 @@ impl Conversation {
             && ![0, before].contains(&input.len())
         {
             before = input.len();
+            self.out.position = self.positions[side as usize];
             decoder.decode(side, input, &mut self.out)?;
+            self.positions[side as usize] += (before - input.len()) as u64;
         }
         if input.len() > BUFFER_MAX { Err(Obstacle::TooLarge) } else { Ok(()) }
     }
@@ -89,6 +101,44 @@ impl Conversation {
     /// See [`Decoder::is_within_body`].
     pub(super) fn is_within_body(&self, side: Side) -> bool {
         matches!(&self.state, State::Decoded(decoder) if decoder.is_within_body(side))
+    }
+
+    /// Whether the protocol is known, and the next byte of the server begins a message.
+    pub(super) fn is_between_replies(&self) -> bool {
+        matches!(&self.state, State::Decoded(decoder) if decoder.is_between_replies())
+            && self.buffers[Side::Server as usize].is_empty()
+    }
+
+    /// The framing of the reply with this number, which the server is about to send.
+    pub(super) fn framing(&self, reply: u32) -> Framing {
+        match &self.state {
+            State::Decoded(decoder) if self.is_between_replies() => decoder.framing(),
+            _ if reply > 1 => Framing::Delimited,
+            _ => Framing::Unknown,
+        }
+    }
+
+    pub(super) const fn can_get_errors(&self) -> bool {
+        self.out.can_get_errors
+    }
+
+    /// Removes the first request that can get an error, if it begins before this position.
+    pub(super) fn take_request_before(&mut self, position: u64) -> Option<Request> {
+        self.out.requests.pop_front_if(|request| request.range.start < position)
+    }
+
+    /// Plans the error of the request that was taken last. `earlier` is the number of unanswered ones before it.
+    pub(super) fn plan_error(
+        &mut self,
+        request: &Request,
+        error: ServerError,
+        earlier: usize,
+    ) -> Option<ErrorPlan> {
+        let State::Decoded(decoder) = &mut self.state else { return None };
+        let plan = request.plan(error, (earlier, self.out.requests.iter()), &mut **decoder);
+        let end = plan.replacements.last().map_or(0, |last| last.range.end);
+        self.out.requests.retain(|later| later.range.start >= end);
+        Some(plan)
     }
 
     /// The label of a packet with this size and these messages. Only a readable one has a colon.
@@ -113,10 +163,11 @@ impl Conversation {
     }
 }
 
-/// Returns `None` if it needs more bytes. In each known protocol, the client speaks first.
+/// Returns `None` if it needs more bytes. Only in MySQL does the server speak first.
 fn detect(side: Side, start: &[u8], port: u16) -> Result<Option<Box<dyn Decoder>>, Obstacle> {
     let may_begin_with = |text: &[u8]| text.iter().zip(start).all(|(one, other)| one == other);
     Ok(Some(match start {
+        [_, 0, 0, 0, 10, b'1'..=b'9', ..] if side == Side::Server => Box::<MySql>::default(),
         _ if side == Side::Server => return Err(Obstacle::Unknown),
         [0x16, 3, ..] => return Err(Obstacle::Encrypted),
         [0, 0, _, _, 0, 3, 0, _, b'_' | b'A'..=b'Z' | b'a'..=b'z', ..]

@@ -2,7 +2,7 @@
 
 use super::message::{Message, Part, Side};
 use schism::history::Moment;
-use schism_recording::traffic::{CONNECT, Call, Closing, Content, Leg, TrafficRecord};
+use schism_recording::traffic::{CONNECT, Call, Closing, Content, Leg, ReplyFault, TrafficRecord};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -127,6 +127,14 @@ impl Delivery {
                 let call = calls.all.get_mut(number);
                 call.into_iter().for_each(|call| call.closing = self.handshake.closing);
             }
+        }
+    }
+
+    /// Notes that a step has changed the response of an exchange, or else that of the last request.
+    pub(super) fn set_fault(&self, exchange: Option<u64>, fault: &ReplyFault, calls: &mut Calls) {
+        let number = exchange.map_or(self.pending.values().next_back(), |it| self.pending.get(&it));
+        if let Some(call) = number.and_then(|number| calls.all.get_mut(number)) {
+            call.fault = Some(fault.clone());
         }
     }
 

@@ -1,7 +1,9 @@
 //! Decodes HTTP/1 (RFC 9112). Bodies pass through, and only their start is kept. No header is ever shown.
 
+use super::errors::{Form, HttpRequest, Replacement};
 use super::message::{Decoder, Messages, Obstacle, Part, Side};
 use super::message::{as_text, keep_start, masked_if, name_or_wildcard};
+use super::truncation::Framing;
 use bytes::{Buf, Bytes};
 use httparse::{EMPTY_HEADER, Header, Status};
 use schism_core::secrets::{hide_in_free_text, mentions_secret};
@@ -100,6 +102,84 @@ fn framing(headers: &[Header<'_>], unframed: Expected) -> Result<Expected, Obsta
     }
 }
 
+/// Whether the sender of a message does not keep its connection for another exchange.
+fn asks_to_close(minor_version: Option<u8>, headers: &[Header<'_>]) -> bool {
+    let values = headers.iter().filter(|it| it.name.eq_ignore_ascii_case("connection"));
+    let mut options = values.flat_map(|it| it.value.split(|byte| *byte == b','));
+    minor_version != Some(1) || options.any(|it| it.trim_ascii().eq_ignore_ascii_case(b"close"))
+}
+
+/// The status line and the headers of a response.
+pub(super) struct ResponseHead {
+    pub size: usize,
+    pub code: u16,
+    /// `None` if its body is chunked, or ends with the connection.
+    pub body_size: Option<u64>,
+    pub is_chunked: bool,
+    pub closes: bool,
+}
+
+impl ResponseHead {
+    pub(super) const fn is_interim(&self) -> bool {
+        is_interim(self.code)
+    }
+}
+
+const fn is_interim(code: u16) -> bool {
+    matches!(code, 100 | 102..200)
+}
+
+fn framing_of_response(
+    response: &httparse::Response<'_, '_>,
+    is_head: bool,
+) -> Result<Expected, Obstacle> {
+    match response.code {
+        Some(..200 | 204 | 304) => Ok(Expected::Head),
+        _ if is_head => Ok(Expected::Head),
+        _ => framing(response.headers, Expected::Body(u64::MAX)),
+    }
+}
+
+/// `None` if the head is incomplete. `is_head` says that the request has the method `HEAD`.
+pub(super) fn read_response_head(
+    bytes: &[u8],
+    is_head: bool,
+) -> Result<Option<ResponseHead>, Obstacle> {
+    let mut headers = [EMPTY_HEADER; HEADERS_MAX];
+    let mut response = httparse::Response::new(&mut headers);
+    let Some(size) = complete(response.parse(bytes))? else { return Ok(None) };
+    let expected = framing_of_response(&response, is_head)?;
+    let body_size = match expected {
+        Expected::Head => Some(0),
+        Expected::Body(size) if size < u64::MAX => Some(size),
+        _ => None,
+    };
+    Ok(Some(ResponseHead {
+        size,
+        code: response.code.ok_or(Obstacle::Malformed)?,
+        body_size,
+        is_chunked: matches!(expected, Expected::ChunkSize),
+        closes: asks_to_close(response.version, response.headers),
+    }))
+}
+
+/// The first data in the body of a response.
+pub(super) struct BodyStart {
+    pub position: u64,
+    /// That of the body, or of its first chunk. `None` if the body ends with the connection.
+    pub size: Option<u64>,
+}
+
+/// `None` unless the bytes begin with the head of a response, and with the size of its first chunk if it has chunks.
+pub(super) fn find_body(bytes: &[u8], is_head: bool) -> Option<BodyStart> {
+    let head = read_response_head(bytes, is_head).ok()??;
+    if !head.is_chunked {
+        return Some(BodyStart { position: head.size as u64, size: head.body_size });
+    }
+    let (line, size) = complete(httparse::parse_chunk_size(&bytes[head.size..])).ok()??;
+    Some(BodyStart { position: (head.size + line) as u64, size: Some(size) })
+}
+
 impl Stream {
     fn keep_head(&mut self, first_line: String, target: &str, headers: &[Header<'_>]) {
         let is_routine =
@@ -163,6 +243,13 @@ impl Http1 {
         } else if out.keeps_content {
             out.add(Side::Client, Part::Revision, || stream.describe());
         }
+        if size.is_some() && method != "CONNECT" {
+            let may_omit_body = headers.iter().any(|it| it.name.eq_ignore_ascii_case("expect"));
+            let needs_close = may_omit_body || asks_to_close(request.version, headers);
+            let form =
+                HttpRequest { is_head: method == "HEAD", needs_close, is_reused: out.last[1] > 0 };
+            out.add_request(out.last[0], out.position..Replacement::REST, Form::Http(form));
+        }
         input.advance(size.unwrap_or(0));
         if self.methods.len() > PIPELINED_MAX { Err(Obstacle::TooLarge) } else { Ok(()) }
     }
@@ -172,14 +259,12 @@ impl Http1 {
         let mut response = httparse::Response::new(&mut headers);
         let Some(size) = complete(response.parse(input))? else { return Ok(()) };
         let code = response.code.ok_or(Obstacle::Malformed)?;
-        if matches!(code, 100 | 102..200) {
+        if is_interim(code) {
             input.advance(size);
             return Ok(());
         }
         let (method, stream) = (self.methods.pop_front(), &mut self.streams[Side::Server as usize]);
-        if method != Some(Method::Head) && !matches!(code, 204 | 304) {
-            stream.expected = framing(response.headers, Expected::Body(u64::MAX))?;
-        }
+        stream.expected = framing_of_response(&response, method == Some(Method::Head))?;
         if out.keeps_content {
             let first_line = format!("{code} {}", response.reason.unwrap_or_default());
             stream.keep_head(first_line, "", response.headers);
@@ -190,23 +275,9 @@ impl Http1 {
         let is_tunnel = code == 101 || (method == Some(Method::Connect) && code < 300);
         if is_tunnel { Err(Obstacle::Unknown) } else { Ok(()) }
     }
-}
 
-impl Decoder for Http1 {
-    fn name(&self) -> &'static str {
-        "HTTP"
-    }
-
-    fn is_within_body(&self, side: Side) -> bool {
-        match self.streams[side as usize].expected {
-            Expected::Head => false,
-            // A body without a length begins with the largest number, and ends with its connection.
-            Expected::Body(left) => left < u64::MAX / 2,
-            Expected::Chunk(_) | Expected::ChunkSize | Expected::Trailers => true,
-        }
-    }
-
-    fn decode(
+    /// See [`Decoder::decode`].
+    fn read_unit(
         &mut self,
         side: Side,
         input: &mut Bytes,
@@ -243,6 +314,43 @@ impl Decoder for Http1 {
                 Expected::Head
             }
         };
+        Ok(())
+    }
+}
+
+impl Decoder for Http1 {
+    fn name(&self) -> &'static str {
+        "HTTP"
+    }
+
+    fn is_within_body(&self, side: Side) -> bool {
+        match self.streams[side as usize].expected {
+            Expected::Head => false,
+            // A body without a length begins with the largest number, and ends with its connection.
+            Expected::Body(left) => left < u64::MAX / 2,
+            Expected::Chunk(_) | Expected::ChunkSize | Expected::Trailers => true,
+        }
+    }
+
+    fn framing(&self) -> Framing {
+        Framing::Http { is_head: self.methods.front() == Some(&Method::Head) }
+    }
+
+    fn decode(
+        &mut self,
+        side: Side,
+        input: &mut Bytes,
+        out: &mut Messages,
+    ) -> Result<(), Obstacle> {
+        let before = input.len();
+        self.read_unit(side, input, out)?;
+        if side == Side::Client
+            && !self.is_within_body(side)
+            && let Some(request) = out.requests.back_mut().filter(|it| it.exchange == out.last[0])
+            && input.len() < before
+        {
+            request.range.end = out.position + (before - input.len()) as u64;
+        }
         Ok(())
     }
 }

@@ -1,23 +1,25 @@
 //! Decodes the methods and statuses of HTTP/2 without TLS (RFC 9113), and those of gRPC. Bodies are skipped.
 
+use super::errors::Form;
 use super::http1::{request_kind, request_line, response_part};
 use super::message::{Decoder, Messages, Obstacle, Part, Side};
 use bytes::{Buf, Bytes};
 use std::collections::BTreeSet;
 
 pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-const FRAME_HEADER_SIZE: usize = 9;
+pub(super) const FRAME_HEADER_SIZE: usize = 9;
 /// Maximum size of a block of headers, and of the dynamic table.
 const BLOCK_MAX: usize = 64 << 10;
 const OPEN_CALLS_MAX: usize = 1_024;
 
 // The types of frames.
 const DATA: u8 = 0;
-const HEADERS: u8 = 1;
-const PUSH_PROMISE: u8 = 5;
-const CONTINUATION: u8 = 9;
+pub(super) const HEADERS: u8 = 1;
+pub(super) const PUSH_PROMISE: u8 = 5;
+pub(super) const CONTINUATION: u8 = 9;
 // Their flags.
-const END_HEADERS: u8 = 0x04;
+pub(super) const END_STREAM: u8 = 0x01;
+pub(super) const END_HEADERS: u8 = 0x04;
 const PADDED: u8 = 0x08;
 const PRIORITY: u8 = 0x20;
 
@@ -50,7 +52,7 @@ pub(super) struct Http2 {
 }
 
 struct Stream {
-    hpack: loona_hpack::Decoder<'static>,
+    hpack: HeaderTable,
     block: Vec<u8>,
     /// The number of bytes that are left of a frame without headers.
     skipped: usize,
@@ -58,14 +60,30 @@ struct Stream {
 
 impl Default for Stream {
     fn default() -> Stream {
-        let mut hpack = loona_hpack::Decoder::new();
-        hpack.set_max_allowed_table_size(BLOCK_MAX);
-        Stream { hpack, block: Vec::new(), skipped: 0 }
+        Stream { hpack: new_header_table(), block: Vec::new(), skipped: 0 }
     }
 }
 
+/// Decodes the headers of one direction.
+pub(super) type HeaderTable = loona_hpack::Decoder<'static>;
+
+pub(super) fn new_header_table() -> HeaderTable {
+    let mut table = HeaderTable::new();
+    table.set_max_allowed_table_size(BLOCK_MAX);
+    table
+}
+
+/// A code that gRPC does not define means `UNKNOWN`.
+fn status_of(code: usize) -> (&'static str, bool) {
+    *GRPC_STATUSES.get(code).unwrap_or(&GRPC_STATUSES[2])
+}
+
+pub(super) fn status_name(code: usize) -> &'static str {
+    status_of(code).0
+}
+
 /// The part of a frame that belongs to a block of headers.
-fn fragment(kind: u8, flags: u8, mut payload: &[u8]) -> Option<&[u8]> {
+pub(super) fn fragment(kind: u8, flags: u8, mut payload: &[u8]) -> Option<&[u8]> {
     if kind != CONTINUATION && flags & PADDED != 0 {
         let (padding, rest) = payload.split_first()?;
         payload = &rest[..rest.len().checked_sub(usize::from(*padding))?];
@@ -96,10 +114,13 @@ impl Http2 {
                 let method = if is_grpc { "gRPC" } else { &method };
                 let part = Part::Request { kind: request_kind(method, &path) };
                 out.add_numbered(id, part, || [request_line(method, &path), path]);
+                if is_grpc {
+                    out.add_request(id, out.position..out.position, Form::Grpc);
+                }
             }
             (Side::Server, _, Ok(code)) => {
                 self.silent_calls.remove(&id);
-                let (name, is_server_error) = *GRPC_STATUSES.get(code).unwrap_or(&GRPC_STATUSES[2]);
+                let (name, is_server_error) = status_of(code);
                 let part = Part::Response { status: format!("gRPC {name}"), is_server_error };
                 out.add_numbered(id, part, || [name.to_owned(), String::new()]);
             }
@@ -121,6 +142,15 @@ impl Http2 {
 impl Decoder for Http2 {
     fn name(&self) -> &'static str {
         "HTTP/2"
+    }
+
+    fn is_between_replies(&self) -> bool {
+        let stream = &self.streams[Side::Server as usize];
+        stream.skipped == 0 && stream.block.is_empty()
+    }
+
+    fn take_header_table(&mut self) -> HeaderTable {
+        std::mem::replace(&mut self.streams[Side::Server as usize].hpack, new_header_table())
     }
 
     fn decode(

@@ -1,8 +1,13 @@
 //! The messages that the decoder of each protocol produces, and the interface of such a decoder.
 
-use bytes::Bytes;
+use super::errors::{Form, Request};
+use super::http2::{HeaderTable, new_header_table};
+use super::truncation::Framing;
+use bytes::{Bytes, BytesMut};
 use schism_core::secrets::{MASK, Secrets};
 use schism_recording::traffic::Content;
+use std::collections::VecDeque;
+use std::ops::Range;
 
 /// Maximum number of bytes of a message in which ids are looked for.
 pub(super) const CONTENT_MAX: usize = 8 << 10;
@@ -10,6 +15,8 @@ pub(super) const CONTENT_MAX: usize = 8 << 10;
 const TEXT_MAX: usize = 600;
 /// A longer part of a path or a statement is data, and no part of its kind.
 const NAME_MAX: usize = 32;
+/// Maximum number of requests on their way that can get an error.
+const REQUESTS_MAX: usize = 1_024;
 
 /// An end of a connection. The client has opened it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -60,6 +67,21 @@ pub(super) trait Decoder: Send {
     fn is_within_body(&self, _side: Side) -> bool {
         false
     }
+
+    /// Whether the next byte of the server begins a message.
+    fn is_between_replies(&self) -> bool {
+        !self.is_within_body(Side::Server)
+    }
+
+    /// The framing of the next response.
+    fn framing(&self) -> Framing {
+        Framing::Delimited
+    }
+
+    /// Takes the table with which the server compresses its headers. No later header may refer to it.
+    fn take_header_table(&mut self) -> HeaderTable {
+        new_header_table()
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -99,9 +121,23 @@ pub(super) struct Messages {
     pub last: [u64; 2],
     /// The last request that may have asked for a secret.
     last_secret: u64,
+    /// The position of the decoder's input in its stream.
+    pub position: u64,
+    /// The latest requests that can get an error, and whether there has been any.
+    pub requests: VecDeque<Request>,
+    pub can_get_errors: bool,
 }
 
 impl Messages {
+    /// Notes that an error can replace the message of a request at these positions.
+    pub(super) fn add_request(&mut self, exchange: u64, range: Range<u64>, form: Form) {
+        self.can_get_errors = true;
+        if self.requests.len() == REQUESTS_MAX {
+            self.requests.pop_front();
+        }
+        self.requests.push_back(Request { exchange, range, form });
+    }
+
     /// Adds a message of a protocol whose responses come in the order of its requests. `describe` returns a text
     /// without the secrets of that protocol, and the data that may have ids.
     pub(super) fn add(&mut self, side: Side, part: Part, describe: impl FnOnce() -> [String; 2]) {
@@ -146,6 +182,12 @@ impl Messages {
     pub(super) const fn is_response_secret(&self) -> bool {
         self.last[Side::Server as usize] < self.last_secret
     }
+}
+
+pub(super) fn append(buffer: Bytes, bytes: &[u8]) -> Bytes {
+    let mut buffer = BytesMut::from(buffer);
+    buffer.extend_from_slice(bytes);
+    buffer.freeze()
 }
 
 pub(super) const fn masked_if(is_secret: bool, text: &str) -> &str {

@@ -3,6 +3,7 @@
 
 mod values;
 
+use super::errors::{Form, Isolation, PostgresRequest, Statement};
 use super::message::{CONTENT_MAX, Decoder, Messages, Obstacle, Part, Side};
 use super::message::{keep_start, masked_if, name_or_wildcard, text_or_size};
 use bytes::{Buf, Bytes, BytesMut};
@@ -11,6 +12,7 @@ use schism_core::secrets::{MASK, mentions_secret};
 use schism_recording::traffic::{LOGIN, PREPARE};
 use schism_report::explain::format_count;
 use std::collections::VecDeque;
+use std::ops::Range;
 use tokio_postgres::fallible_iterator::FallibleIterator;
 use values::ValueTypes;
 
@@ -34,6 +36,11 @@ pub(super) struct Postgres {
     skips_sync: bool,
     /// Whether the last response has left a transaction that can only be rolled back.
     is_aborted: bool,
+    /// Whether the last response has left a transaction that can go on.
+    is_in_transaction: bool,
+    /// The levels that the client has named for its session, and for its present transaction.
+    isolation: Isolation,
+    own_isolation: Option<Isolation>,
     request: Request,
     response: Response,
     /// Only updated if the content of messages is kept.
@@ -49,6 +56,11 @@ struct Request {
     text: Vec<u8>,
     data: Vec<u8>,
     is_secret: bool,
+    /// The number of its statements, and the last one.
+    statements: usize,
+    last: Statement,
+    /// The positions of its `Query` or its last `Execute`.
+    execution: Option<Range<u64>>,
 }
 
 #[derive(Default)]
@@ -62,7 +74,7 @@ struct Response {
 }
 
 /// The kinds of the statements in a query.
-fn statement_kinds(sql: &str) -> Vec<String> {
+pub(super) fn statement_kinds(sql: &str) -> Vec<String> {
     let code = Vec::from_iter(sql.split('\'').step_by(2)).concat();
     let code = String::from_iter(code.split("*/").filter_map(|part| part.split("/*").next()));
     code.split(';').filter(|part| !part.trim().is_empty()).map(statement_kind).collect()
@@ -82,12 +94,28 @@ fn statement_kind(statement: &str) -> String {
     }
 }
 
-fn without_literals(sql: &str) -> String {
+pub(super) fn without_literals(sql: &str) -> String {
     let is_dollar_quote = |(at, _): &(usize, &str)| !sql[at + 1..].starts_with(char::is_numeric);
     let unusual = sql.match_indices('$').filter(is_dollar_quote).chain(sql.match_indices('\\'));
     let end = unusual.map(|(at, _)| at).min().unwrap_or(sql.len());
     let parts = sql[..end].split('\'').enumerate().map(|(nth, part)| masked_if(nth % 2 == 1, part));
     Vec::from_iter(parts).join("'") + if end < sql.len() { MASK } else { "" }
+}
+
+/// The level of isolation in a statement or a login that sets one, and whether it applies to the whole session.
+fn named_isolation(text: &str) -> Option<(Isolation, bool)> {
+    text.as_bytes().windows(9).find(|word| word.eq_ignore_ascii_case(b"isolation"))?;
+    let text = text.to_ascii_lowercase();
+    let levels = [
+        ("serializable", Isolation::Serializable),
+        ("repeatable", Isolation::RepeatableRead),
+        ("committed", Isolation::ReadCommitted),
+    ];
+    let (_, level) = levels.into_iter().find(|(word, _)| text.contains(word))?;
+    Some((
+        level,
+        text.contains("characteristics") || text.contains("default_transaction_isolation"),
+    ))
 }
 
 fn take_string(body: &mut &[u8]) -> String {
@@ -100,7 +128,10 @@ fn take_string(body: &mut &[u8]) -> String {
 impl Request {
     /// `values` describes the parameters of the statement.
     fn add(&mut self, sql: &str, values: &str, out: &Messages) {
-        let last = statement_kinds(sql).pop().unwrap_or_else(|| "*".to_owned());
+        let mut kinds = statement_kinds(sql);
+        self.statements += kinds.len();
+        let last = kinds.pop().unwrap_or_else(|| "*".to_owned());
+        self.last = Statement::of(&last, sql);
         let separator = if self.kind.replace(last).is_some() { "; " } else { "" };
         if !out.keeps_content {
             return;
@@ -117,11 +148,47 @@ impl Request {
 }
 
 impl Postgres {
-    fn read_frontend(&mut self, tag: u8, mut body: &[u8], out: &mut Messages) {
+    fn note_isolation(&mut self, named: Option<(Isolation, bool)>) {
+        match named {
+            Some((level, true)) => self.isolation = level,
+            Some((level, false)) => self.own_isolation = Some(level),
+            None => {}
+        }
+    }
+
+    /// Notes the errors that the present request can get. It ends at `end`.
+    fn add_failable(&mut self, is_simple: bool, end: u64, out: &mut Messages) {
+        let Some(range) = self.request.execution.take() else { return };
+        let is_alone = self.request.statements == 1;
+        let is_state_known = out.last[0] == out.last[1];
+        let statement = match self.request.last {
+            // An error within several statements would leave the effects of the earlier ones.
+            _ if is_simple && !is_alone => return,
+            _ if self.is_aborted => Statement::Other,
+            Statement::Commit if !(is_alone && is_state_known && self.is_in_transaction) => {
+                Statement::Other
+            }
+            last => last,
+        };
+        let isolation = self.own_isolation.unwrap_or(self.isolation);
+        let request = PostgresRequest { is_simple, statement, isolation, end };
+        out.add_request(out.last[0] + 1, range, Form::Postgres(request));
+    }
+
+    /// `size` is that of the whole message.
+    fn read_frontend(&mut self, (tag, size): (u8, usize), mut body: &[u8], out: &mut Messages) {
+        let range = out.position..out.position + size as u64;
+        if matches!(tag, b'Q' | b'E') {
+            self.request.execution = Some(range.clone());
+        }
         let values =
             if out.keeps_content { self.types.read_frontend(tag, body) } else { String::new() };
         match tag {
-            b'Q' => self.request.add(&take_string(&mut body), "", out),
+            b'Q' => {
+                let sql = take_string(&mut body);
+                self.request.add(&sql, "", out);
+                self.note_isolation(named_isolation(&sql));
+            }
             b'P' => {
                 let name = take_string(&mut body);
                 self.statements.retain(|(other, _)| *other != name);
@@ -131,7 +198,10 @@ impl Postgres {
             b'B' => {
                 let (_portal, name) = (take_string(&mut body), take_string(&mut body));
                 match self.statements.iter().find(|(other, _)| *other == name) {
-                    Some((_, sql)) => self.request.add(sql, &values, out),
+                    Some((_, sql)) => {
+                        self.request.add(sql, &values, out);
+                        self.note_isolation(named_isolation(sql));
+                    }
                     None => self.request.add(&format!("EXECUTE {name}"), "", out),
                 }
             }
@@ -146,6 +216,7 @@ impl Postgres {
             if self.request.kind.is_none() {
                 self.request.add(PREPARE, "", out);
             }
+            self.add_failable(tag == b'Q', range.end, out);
             self.end_request(out);
         }
     }
@@ -154,7 +225,7 @@ impl Postgres {
         if out.keeps_content {
             self.types.end_request();
         }
-        let Request { kind, text, data, is_secret } = std::mem::take(&mut self.request);
+        let Request { kind, text, data, is_secret, .. } = std::mem::take(&mut self.request);
         let describe = || [text, data].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
         out.add(Side::Client, Part::Request { kind: kind.unwrap_or_default() }, describe);
         if is_secret {
@@ -172,7 +243,11 @@ impl Postgres {
             b'Z' => {
                 let was_aborted =
                     std::mem::replace(&mut self.is_aborted, frame.get(5) == Some(&b'E'));
+                self.is_in_transaction = frame.get(5) == Some(&b'T');
                 self.end_response(false, out);
+                if frame.get(5) == Some(&b'I') && out.last[0] == out.last[1] {
+                    self.own_isolation = None;
+                }
                 out.set_formality(was_aborted);
             }
             b'D' if out.keeps_content && response.rows.len() < CONTENT_MAX => {
@@ -241,6 +316,10 @@ impl Decoder for Postgres {
         "PostgreSQL"
     }
 
+    fn is_between_replies(&self) -> bool {
+        self.skipped[Side::Server as usize] == 0
+    }
+
     fn decode(
         &mut self,
         side: Side,
@@ -268,10 +347,11 @@ impl Decoder for Postgres {
             (Side::Server, _) => self.read_backend(frame, out).or(Err(Obstacle::Malformed))?,
             (_, [0, _, _, _, 0x04, 0xd2, ..]) => self.negotiates_encryption = true,
             (_, [0, ..]) => {
+                self.note_isolation(named_isolation(&String::from_utf8_lossy(frame)));
                 self.request.add(LOGIN, "", out);
                 self.end_request(out);
             }
-            _ => self.read_frontend(frame[0], &frame[5..], out),
+            _ => self.read_frontend((frame[0], size), &frame[5..], out),
         }
         input.advance(kept);
         Ok(())

@@ -1,5 +1,6 @@
 //! Decodes the protocol of Redis: RESP2, RESP3 and inline commands.
 
+use super::errors::Form;
 use super::message::{CONTENT_MAX, Decoder, Messages, Obstacle, Part, Side};
 use super::message::{masked_if, name_or_wildcard, text_or_size};
 use bytes::{Buf, Bytes};
@@ -28,6 +29,8 @@ pub(super) struct Redis {
     mode: Mode,
     /// Whether a command since the last `MULTI` has named a secret, which `EXEC` may return.
     has_queued_secret: bool,
+    /// Whether the server queues the next command.
+    is_in_transaction: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq)]
@@ -152,6 +155,7 @@ impl Decoder for Redis {
         input: &mut Bytes,
         out: &mut Messages,
     ) -> Result<(), Obstacle> {
+        let before = input.len();
         let Some(frame) = self.read_frame(side, input)? else { return Ok(()) };
         let part = match &frame {
             _ if side == Side::Client => {
@@ -166,6 +170,16 @@ impl Decoder for Redis {
         let has_data = !matches!(frame, Frame::SimpleString(_) | Frame::Integer(_));
         let is_secret = side == Side::Server && has_data && out.is_response_secret();
         let is_exec = matches!(&part, Part::Request { kind } if kind == "EXEC");
+        if let Part::Request { kind } = &part {
+            let range = out.position..out.position + (before - input.len()) as u64;
+            out.add_request(
+                out.last[0] + 1,
+                range,
+                Form::Redis(kind.clone(), self.is_in_transaction),
+            );
+            self.is_in_transaction = kind == "MULTI"
+                || (self.is_in_transaction && !["EXEC", "DISCARD", "RESET"].contains(&&**kind));
+        }
         out.add(side, part, || describe(&words, is_secret));
         out.set_formality(matches!(&frame, Frame::SimpleString(text) if **text == *b"QUEUED"));
         let names_secret = side == Side::Client && words.iter().any(|word| precedes_secret(word));

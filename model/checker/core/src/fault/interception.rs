@@ -1,15 +1,19 @@
-//! Describes the loss of a reply: the server has got a request, and its caller never learns the result.
+//! Describes the faults of a reply: it is lost, ends early, arrives slowly, or is replaced by an error.
 //!
 //! A *reply* is the first data that the accepting end of a TCP connection writes after it has received some. This needs
 //! no knowledge of the protocol, so it also holds for encrypted connections.
 
-use super::{FaultKind, HostFault, LINK_RESETS, Nemesis, Target};
+use super::{FaultKind, HostFault, LINK_RESETS, Nemesis, ServerError, Target};
 use schism_history::id::NodeId;
+use std::hash::{Hash, Hasher};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+/// The disturbance that a fault model names to allow errors, and the faults of replies that no other word implies.
+pub const BAD_REPLIES: &str = "bad-replies";
+
 /// The reply that a [`Fault::Intercept`](super::Fault::Intercept) waits for, and how it is lost.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Interception {
     /// Number of the reply among those that match, from 1, counted from the step on.
@@ -22,6 +26,25 @@ pub struct Interception {
     pub request: Option<String>,
     /// The fault that happens instead of the reply.
     pub loss: ReplyLoss,
+    /// The part of the reply that arrives before the fault, if any does.
+    pub part: Option<ReplyPart>,
+}
+
+/// Random choices depend on the digests of steps, and the steps in stored files have no part.
+impl Hash for Interception {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (self.nth, &self.server, &self.caller, &self.request, self.loss).hash(state);
+        self.part.iter().for_each(|part| part.hash(state));
+    }
+}
+
+/// The start of a reply.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+pub enum ReplyPart {
+    /// Half of its body in HTTP, and otherwise half of its first segment.
+    Midway,
+    /// This number of bytes.
+    Bytes(u32),
 }
 
 /// The receiver of a reply.
@@ -54,6 +77,23 @@ pub enum ReplyLoss {
     Lose(Duration),
     /// The server is paused, for as long as a cut would last. The reply arrives afterwards.
     Pause(Duration),
+    /// The caller's connection is closed in order.
+    Close,
+    /// Like `Cut`, but the other connections of the link still work.
+    Stall(Duration),
+    /// The reply arrives in small pieces.
+    Trickle {
+        /// The size of each piece.
+        bytes: u32,
+        /// The time between two pieces.
+        every: Duration,
+    },
+    /// The caller gets an error. The step counts the requests that can get it, as they arrive.
+    Error(ServerError),
+    /// Like `Error`, and the later requests that match get it for this time, too.
+    LastingError(ServerError, Duration),
+    /// The server's end of the connection vanishes. The caller learns of that only if it sends something.
+    Abandon,
 }
 
 impl Interception {
@@ -65,7 +105,12 @@ impl Interception {
         request: Option<String>,
         loss: ReplyLoss,
     ) -> Interception {
-        Interception { nth, server, caller, request, loss }
+        Interception { nth, server, caller, request, loss, part: None }
+    }
+
+    /// Whether it changes the bytes of a connection, or their timing within a reply. Only programs support that.
+    pub const fn edits_reply(&self) -> bool {
+        self.part.is_some() || self.loss.is_edit()
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Target> {
@@ -80,9 +125,19 @@ impl Interception {
 }
 
 impl ReplyLoss {
+    /// The slow reply of a search. It has a boundary within each delimiter and each character.
+    pub const BYTE_BY_BYTE: ReplyLoss =
+        ReplyLoss::Trickle { bytes: 1, every: Duration::from_millis(2) };
+
     pub const fn kind(self) -> FaultKind {
         match self {
-            ReplyLoss::Reset => FaultKind::Disturbances,
+            ReplyLoss::Reset
+            | ReplyLoss::Close
+            | ReplyLoss::Abandon
+            | ReplyLoss::Stall(_)
+            | ReplyLoss::Trickle { .. }
+            | ReplyLoss::Error(_)
+            | ReplyLoss::LastingError(..) => FaultKind::Disturbances,
             ReplyLoss::Cut(_) => FaultKind::Partitions,
             ReplyLoss::Crash => FaultKind::Crashes,
             ReplyLoss::Hold(_) => FaultKind::Holds,
@@ -94,16 +149,45 @@ impl ReplyLoss {
 
     /// The longest time for which the reply is blocked, if it is.
     pub const fn blocks_for(&mut self) -> Option<&mut Duration> {
-        use ReplyLoss::{Crash, Cut, Delay, Hold, Lose, Pause, Reset};
+        use ReplyLoss::{Cut, Delay, Hold, Lose, Pause, Stall};
         match self {
-            Cut(lasts) | Hold(lasts) | Delay(lasts) | Lose(lasts) | Pause(lasts) => Some(lasts),
-            Reset | Crash => None,
+            Cut(lasts) | Hold(lasts) | Delay(lasts) | Lose(lasts) | Pause(lasts) | Stall(lasts) => {
+                Some(lasts)
+            }
+            _ => None,
         }
     }
 
-    /// The disturbance of a fault model that allows [`ReplyLoss::Reset`].
-    pub fn reset_word(claim: &Nemesis) -> Option<&'static str> {
-        [LINK_RESETS, HostFault::ResetConnections.name()].into_iter().find(|it| names(claim, it))
+    /// Whether a part of the reply can arrive before it.
+    pub const fn can_follow_part(self) -> bool {
+        !matches!(self, ReplyLoss::Trickle { .. }) && self.error().is_none()
+    }
+
+    /// See [`Interception::edits_reply`].
+    pub const fn is_edit(self) -> bool {
+        matches!(self, ReplyLoss::Close | ReplyLoss::Abandon) || !self.can_follow_part()
+    }
+
+    /// The error that the caller gets, if any.
+    pub const fn error(self) -> Option<ServerError> {
+        match self {
+            ReplyLoss::Error(error) | ReplyLoss::LastingError(error, _) => Some(error),
+            _ => None,
+        }
+    }
+
+    /// The disturbances of a fault model that allow it. Empty if it has another kind.
+    pub fn words(self) -> Vec<&'static str> {
+        match self {
+            ReplyLoss::Reset => vec![LINK_RESETS, HostFault::ResetConnections.name(), BAD_REPLIES],
+            _ if self.kind() == FaultKind::Disturbances => vec![BAD_REPLIES],
+            _ => Vec::new(),
+        }
+    }
+
+    /// The first of its [words](Self::words) that a fault model has.
+    pub fn word_in(self, claim: &Nemesis) -> Option<&'static str> {
+        self.words().into_iter().find(|word| names(claim, word))
     }
 
     /// The losses that a search may generate. One of them blocks the reply for at most the time `cut`, if any fault can.
@@ -129,8 +213,16 @@ impl ReplyLoss {
         losses.into_iter().filter(move |loss| {
             claim.includes(loss.kind())
                 && (is_possible || *loss == ReplyLoss::Crash)
-                && (*loss != ReplyLoss::Reset || ReplyLoss::reset_word(claim).is_some())
+                && (*loss != ReplyLoss::Reset || loss.word_in(claim).is_some())
         })
+    }
+}
+
+impl Nemesis {
+    /// Whether the fault model has the word [`BAD_REPLIES`].
+    #[doc(hidden)]
+    pub fn has_bad_replies(&self) -> bool {
+        names(self, BAD_REPLIES)
     }
 }
 

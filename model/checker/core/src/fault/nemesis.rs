@@ -459,7 +459,9 @@ impl fmt::Display for Nemesis {
                 fault.is_lasting() == disturbance.is_lasting
                     && (fault.arguments(), *low, *high) == (1..=1, 1, 1)
             };
-            let has_word = (is_version_change(name) || is_action_word(name) || name == LINK_RESETS)
+            let has_word = (is_version_change(name)
+                || is_action_word(name)
+                || [LINK_RESETS, super::BAD_REPLIES].contains(&&**name))
                 && (*low, *high, lasting) == (1, 1, "");
             words.push(if has_word || HostFault::parse(name).is_some_and(is_plain) {
                 name.clone()
@@ -490,11 +492,12 @@ impl fmt::Display for Nemesis {
 
 /// The words of a claim that name no [`FaultKind`] and no [`HostFault`], each with its meaning. Numbers are
 /// examples.
-pub const OTHER_CLAIM_WORDS: [(&str, &str); 18] = [
+pub const OTHER_CLAIM_WORDS: [(&str, &str); 19] = [
     ("lookups", "lookups-fail, and lookups-slow by up to 2 seconds"),
     ("moves", "new-address and lookups-stale"),
     ("connections", "refuse-connections and reset-connections"),
     ("link-resets", "the connections between two nodes are reset"),
+    ("bad-replies", "a dependency answers with an error, slowly, or only in part"),
     ("actions", "an operator performs the actions of a target file"),
     ("action:compact", "only the action with this name"),
     ("remove-member", "a node of a target file is removed from its cluster, and added again"),

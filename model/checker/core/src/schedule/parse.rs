@@ -309,6 +309,9 @@ pub(crate) fn add_word(claim: Nemesis, written: &str) -> Result<Nemesis, String>
         "moves" => return Ok(claim.moves()),
         "connections" => return Ok(claim.connections()),
         crate::fault::LINK_RESETS => return Ok(claim.link_resets()),
+        crate::fault::BAD_REPLIES => {
+            return Ok(claim.retain_disturbances(|name| name != word).disturbance(word, 1..=1));
+        }
         crate::fault::REMOVE_MEMBER => return Ok(claim.disturbance(word, 1..=1)),
         _ if is_version_change(word) || is_action_word(word) => {
             return Ok(claim.disturbance(word, 1..=1));
@@ -532,8 +535,8 @@ mod tests {
                 "unknown fault `war`: expected one of crashes, power-loss, stops, pauses, \
                  partitions, holds, loss, delays, doubles, overtaking, congestion, hurry, slowness, \
                  disk-errors, clocks, disk-lies, damage, corruption, retries, disturbances, lookups, \
-                 moves, connections, link-resets, actions, action:compact, remove-member, upgrades, \
-                 downgrades, careless-actions, former-members, startup-faults, \
+                 moves, connections, link-resets, bad-replies, actions, action:compact, remove-member, \
+                 upgrades, downgrades, careless-actions, former-members, startup-faults, \
                  task-panics, regions:2+1, down:1, damaged:1, everything, nothing",
             ),
         ] {

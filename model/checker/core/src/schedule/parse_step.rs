@@ -5,13 +5,13 @@
 //! `+`.
 
 use super::expectation_text::{expectation, load};
+use super::interception_text::interception;
 use super::lexer::{
     ACTIONS, ARTICLES, EVENTS, Line, Result, digits, excerpt, is_role, ordinal, parse_micros,
     parse_numbered_name, parse_size, shortened, unit_micros,
 };
 use super::parse::ParseOp;
 use crate::availability::{AVAILABLE, Availability};
-use crate::fault::{Caller, Interception, ReplyLoss};
 use crate::fault::{
     ClockFault, CrashPoint, DamageKind, DiskCall, DiskFault, EffectKind, Endpoint, Fault, FileCall,
     FilePattern, FilePoint, HostFault, KeptData, KeptPages, LinkFault, ManualStep, OperatorStep,
@@ -350,51 +350,6 @@ fn wake_late(line: &mut Line) -> Result<Fault> {
     let too_long = line.error(format!("a node wakes at most {most:?} late; use `pause`"));
     let by = Some(duration(line)?).filter(|by| *by <= most).ok_or(too_long)?;
     Ok(Fault::WakeLate { node, by, lasts: duration_after(line, "for")? })
-}
-
-/// Parses the `the 2nd reply of n2 to n1 and cut for 30s on COMMIT` after `intercept`.
-fn interception(line: &mut Line) -> Result<Fault> {
-    let nth = nth(line)?;
-    line.expect(&["reply"])?;
-    let server = line.take_if("of").then(|| target(line)).transpose()?;
-    let caller = if !line.take_if("to") {
-        Caller::AnyNode
-    } else if line.take_if("clients") {
-        Caller::Clients
-    } else {
-        Caller::Node(target(line)?)
-    };
-    line.expect(&["and"])?;
-    let loss = if line.take_if("reset") {
-        ReplyLoss::Reset
-    } else if line.take_if("cut") {
-        ReplyLoss::Cut(duration_after(line, "for")?)
-    } else if line.take_if("hold") {
-        ReplyLoss::Hold(duration_after(line, "for")?)
-    } else if line.take_if("delay") {
-        ReplyLoss::Delay(duration_after(line, "for")?)
-    } else if line.take_if("lose") {
-        ReplyLoss::Lose(duration_after(line, "for")?)
-    } else if line.peek() == "pause" && server.is_none() {
-        return Err(line.error("a pause needs the node that replies, as in `reply of n2`"));
-    } else if line.take_if("pause") {
-        ReplyLoss::Pause(duration_after(line, "for")?)
-    } else if line.peek() == "crash" && server.is_none() {
-        return Err(line.error("a crash needs the node that replies, as in `reply of n2`"));
-    } else if line.take_if("crash") {
-        ReplyLoss::Crash
-    } else {
-        return Err(
-            line.unknown("fault", &["reset", "cut", "hold", "delay", "lose", "pause", "crash"])
-        );
-    };
-    let request = line.take_if("on").then(|| line.as_written(line.rest()).to_owned());
-    match &request {
-        Some(text) if text.is_empty() => return Err(line.expected("a request such as COMMIT")),
-        Some(text) => line.take(text),
-        None => {}
-    }
-    Ok(Fault::Intercept(Box::new(Interception { nth, server, caller, request, loss })))
 }
 
 /// Parses the `values to 100kB` after `pad`.
@@ -925,7 +880,7 @@ fn with_unit<'a>(line: &Line<'a>, word: &str, text: &str) -> (&'a str, &'a str) 
 }
 
 /// Parses a duration after a given word: `for 500ms`.
-fn duration_after(line: &mut Line, word: &str) -> Result<Duration> {
+pub(super) fn duration_after(line: &mut Line, word: &str) -> Result<Duration> {
     line.expect(&[word])?;
     duration(line)
 }

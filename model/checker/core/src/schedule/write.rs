@@ -5,8 +5,7 @@
 
 use super::lexer::{ordinal_ending, size_text};
 use crate::fault::{
-    Caller, ClockFault, CrashPoint, DiskFault, Fault, HostFault, Interception, KeptData, LinkFault,
-    ManualStep, ReplyLoss, Target,
+    ClockFault, CrashPoint, DiskFault, Fault, HostFault, KeptData, LinkFault, ManualStep, Target,
 };
 use crate::schedule::{Action, Anchor, Schedule, Step, Timing, When};
 use schism_history::internal::text::DurationText;
@@ -295,29 +294,6 @@ fn write_program_step(f: &mut fmt::Formatter<'_>, fault: &Fault) -> fmt::Result 
         Fault::Run { command, seed: Some(seed) } => write!(f, "run {command} seed {seed}"),
         // The caller writes all other faults.
         _ => Ok(()),
-    }
-}
-
-impl fmt::Display for Interception {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "intercept the {}{} reply", self.nth, ordinal_ending(self.nth))?;
-        self.server.iter().try_for_each(|server| write!(f, " of {server}"))?;
-        match &self.caller {
-            Caller::AnyNode => {}
-            Caller::Node(Target::Role(role)) if role == "clients" => write!(f, " to the {role}")?,
-            Caller::Node(node) => write!(f, " to {node}")?,
-            Caller::Clients => f.write_str(" to clients")?,
-        }
-        match self.loss {
-            ReplyLoss::Reset => f.write_str(" and reset")?,
-            ReplyLoss::Cut(lasts) => write!(f, " and cut for {}", duration_text(lasts))?,
-            ReplyLoss::Hold(lasts) => write!(f, " and hold for {}", duration_text(lasts))?,
-            ReplyLoss::Delay(lasts) => write!(f, " and delay for {}", duration_text(lasts))?,
-            ReplyLoss::Lose(lasts) => write!(f, " and lose for {}", duration_text(lasts))?,
-            ReplyLoss::Pause(lasts) => write!(f, " and pause for {}", duration_text(lasts))?,
-            ReplyLoss::Crash => f.write_str(" and crash")?,
-        }
-        self.request.iter().try_for_each(|request| write!(f, " on {request}"))
     }
 }
 

@@ -1,7 +1,7 @@
 //! The part of an account that says which services the tests of an application have reached, and how these responded.
 
 use super::{Account, Entry, Topic};
-use schism_core::fault::TestKind;
+use schism_core::fault::{BAD_REPLIES, TestKind};
 use schism_history::numbers::format_number;
 use std::collections::BTreeMap;
 
@@ -35,6 +35,29 @@ impl Account {
             |name: &str| name == CLIENTS || TestKind::of(name).is_some_and(is_included);
         self.of(Topic::Reach).filter(|(name, _)| is_counted(name)).for_each(|(_, it)| sum.add(it));
         sum
+    }
+
+    /// The dependencies that never returned an injected error in a search, with the reasons.
+    pub(super) fn dependency_notes(&self) -> Vec<(&'static str, String)> {
+        let is_claimed = self.of(Topic::Fault).any(|(name, _)| name == BAD_REPLIES);
+        let is_search = self.small_cases.single_faults.total > 0;
+        let mut roles: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for (role, entry) in self.of(Topic::Dependency) {
+            let reason = match entry {
+                Entry { completed: 1.., .. } => continue,
+                _ if !is_search => continue,
+                _ if !is_claimed => " (add `bad-replies` to `survives`)",
+                _ if entry.skipped == entry.tried => {
+                    " (encrypted or unknown protocol: replies can only be cut short or slowed)"
+                }
+                _ => " (search longer)",
+            };
+            roles.entry(reason).or_default().push(role);
+        }
+        let describe = |(reason, roles): (&str, Vec<&str>)| {
+            ("left out", format!("error replies from {}{reason}", roles.join(", ")))
+        };
+        roles.into_iter().map(describe).collect()
     }
 
     /// The responses of each service, and the services, hosts and tests that need a look. Each text has a label.

@@ -1,6 +1,7 @@
 //! The sequence diagram of a failure of an application: the requests and responses that belong to it, between the
 //! faults and the log lines of their services. Its sentences state only what the record shows, and name no cause.
 
+mod bad_replies;
 mod operations;
 mod selection;
 #[cfg(test)]
@@ -18,6 +19,7 @@ use super::layout::{printable, truncate};
 use super::log_line::{is_access_line, is_warning};
 use super::select_events::select_events;
 use super::timeline::{RowPriority, RowShape};
+use bad_replies::{BadReply, find_bad_replies};
 use schism_core::fault::Fault;
 use schism_core::node::Node;
 use schism_core::schedule::Action;
@@ -26,7 +28,7 @@ use schism_history::id::NodeId;
 use schism_history::time::Time;
 use schism_recording::own_note::OwnNote;
 use schism_recording::trace::{ASSERTION_PROPERTY, EventKind, EventRecord, TEST_PROPERTY};
-use schism_recording::traffic::{CONNECT, Call, LONG_ID_MIN, Leg, words};
+use schism_recording::traffic::{CONNECT, Call, LONG_ID_MIN, Leg, ReplyFault, words};
 use selection::Selection;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -99,6 +101,8 @@ impl Sequence {
         unfinished.truncate(UNFINISHED_MAX);
         let mut selection = Selection::new(calls, output, blames_test);
         selection.add_unfinished(calls, unfinished.iter().map(|it| it.index));
+        let bad_replies = find_bad_replies(calls);
+        selection.calls.extend(bad_replies.iter().flat_map(BadReply::calls));
         // A repetition that precedes all faults also occurs without them.
         let has_faults = context.counterexample.schedule.fault_count() > 0;
         if let Some(first) = faults.iter().map(|it| it.at).min().filter(|_| has_faults) {
@@ -109,10 +113,13 @@ impl Sequence {
         }
         // The timeline explains the operations of a `client`, but lacks the retries between services.
         let has_client = !context.trace.history.operations.is_empty() && !blames_test;
-        if selection.calls.is_empty() || (has_client && selection.repeats.is_empty()) {
+        if selection.calls.is_empty()
+            || (has_client && selection.repeats.is_empty() && bad_replies.is_empty())
+        {
             return None;
         }
-        let builder = Builder { calls, selection, unfinished, name: &name, until: violation.at };
+        let builder =
+            Builder { calls, selection, unfinished, bad_replies, name: &name, until: violation.at };
         let shown = builder.shown_calls();
         let mut rows = Vec::from_iter(shown.iter().flat_map(|index| builder.rows_of(*index)));
         let mut seen = BTreeSet::new();
@@ -194,6 +201,7 @@ struct Builder<'a> {
     calls: &'a [Call],
     selection: Selection,
     unfinished: Vec<Unfinished>,
+    bad_replies: Vec<BadReply>,
     name: &'a dyn Fn(NodeId) -> String,
     until: Time,
 }
@@ -204,6 +212,7 @@ impl Builder<'_> {
         let Selection { calls, repeats, .. } = &self.selection;
         let marked = calls.iter().copied().filter(|it| self.calls[*it].has_lost_response()).take(2);
         let marked = marked.chain(self.unfinished.iter().map(|it| it.index));
+        let marked = marked.chain(self.bad_replies.iter().flat_map(BadReply::calls));
         let marked =
             marked.chain(repeats.iter().take(2).flat_map(|(repeat, first)| [*first, *repeat]));
         let kept =
@@ -268,13 +277,18 @@ impl Builder<'_> {
             rows[0].marks.insert(0, "repeated".to_owned());
         }
         if let Some(response) = rows.get_mut(1).filter(|_| call.is_error()) {
-            response.marks.push("error".to_owned());
+            let is_injected =
+                matches!(call.fault, Some(ReplyFault::Refused | ReplyFault::Replaced(_)));
+            response.marks.push(if is_injected { "injected" } else { "error" }.to_owned());
         }
         if rows.len() == 1
             && (call.expects_response() || is_unfinished)
             && call.request.arrived.is_some()
         {
-            rows[0].marks.push("no response".to_owned());
+            let is_cut = matches!(call.fault, Some(ReplyFault::Truncated(1..)));
+            rows[0]
+                .marks
+                .push(if is_cut { "response cut short" } else { "no response" }.to_owned());
         }
         for row in rows.iter_mut().filter(|row| !row.marks.is_empty()) {
             row.priority = Priority::Decisive;
@@ -332,6 +346,10 @@ impl Builder<'_> {
     }
 
     fn findings(&self, events: &[EventRecord]) -> Vec<String> {
+        if !self.bad_replies.is_empty() {
+            let describe = |it: &BadReply| it.describe(self.calls, self.name, QUOTE_WIDTH);
+            return self.bad_replies.iter().map(describe).collect();
+        }
         let firsts = BTreeSet::from_iter(self.selection.repeats.values().copied());
         let is_repeated = |it: &&Unfinished| firsts.contains(&it.index);
         let unfinished = self.unfinished.iter().filter(|it| !is_repeated(it));

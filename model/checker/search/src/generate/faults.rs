@@ -2,6 +2,7 @@
 
 use super::{Shape, random_client};
 use schism_core::dependency::is_dependency_fault;
+use schism_core::fault::{BAD_REPLIES, Caller, Interception, ReplyLoss, ReplyPart, ServerError};
 use schism_core::fault::{
     ClockFault, CrashPoint, DamageKind, DiskCall, DiskFault, Disturbance, EffectKind, Fault,
     FaultKind, HostFault, KeptPages, LINK_RESETS, LinkFault, Overflow, Target, action_of_word,
@@ -264,6 +265,9 @@ impl<'a> FaultPlanner<'a> {
         if name == LINK_RESETS {
             return link_reset(self.shape, node, self.draws);
         }
+        if name == BAD_REPLIES {
+            return bad_reply(self.draws);
+        }
         let node = match &self.shape.dependencies[..] {
             [_, ..] if is_dependency_fault(&name) => {
                 let dependency = self.draws.pick(&self.shape.dependencies);
@@ -275,6 +279,16 @@ impl<'a> FaultPlanner<'a> {
         let lasts = if is_lasting { Some(self.random_duration(2)) } else { None };
         Fault::Disturb { node, name, argument, lasts }
     }
+}
+
+/// Changes one of the next replies between any two nodes. An error waits for a request that can get it.
+fn bad_reply(draws: &mut Draws) -> Fault {
+    let others = [ReplyLoss::Close, ReplyLoss::Close, ReplyLoss::Reset, ReplyLoss::BYTE_BY_BYTE];
+    let all = Vec::from_iter(ServerError::ALL.map(ReplyLoss::Error).into_iter().chain(others));
+    let loss = all[draws.below(all.len() as u64) as usize];
+    let mut what = Interception::new(draws.between(1, 4) as u32, None, Caller::AnyNode, None, loss);
+    what.part = loss.can_follow_part().then_some(ReplyPart::Midway);
+    Fault::Intercept(Box::new(what))
 }
 
 /// Resets the link between a node and another one.
@@ -296,7 +310,11 @@ fn set_sender(fault: &mut Fault, sender: Target) {
 /// Whether the nodes define several disturbances that happen at a moment. These are mostly steps of
 /// an administrator.
 pub(super) fn has_many_disturbances(shape: &Shape) -> bool {
-    let all = shape.claim.disturbances().iter().filter(|own| own.name != LINK_RESETS);
+    let all = shape
+        .claim
+        .disturbances()
+        .iter()
+        .filter(|own| ![LINK_RESETS, BAD_REPLIES].contains(&&*own.name));
     all.filter(|own| !own.is_lasting && !HostFault::has_no_argument(&own.name)).count() > 1
 }
 

@@ -2,7 +2,9 @@
 //! further word would make the others rarer.
 
 use super::Shape;
-use schism_core::fault::{ActionTraits, Fault, FaultKind, LINK_RESETS, Nemesis, word_of_action};
+use schism_core::fault::{
+    ActionTraits, BAD_REPLIES, Fault, FaultKind, LINK_RESETS, Nemesis, word_of_action,
+};
 use schism_history::seed::Draws;
 
 /// A fault model with more features is narrowed in a third of the walks, and one with twice as many in two thirds.
@@ -22,6 +24,9 @@ impl Feature {
             Fault::Disturb { name, .. } => Feature::Disturbance(name.clone()),
             Fault::Act { name, .. } => Feature::Disturbance(word_of_action(name)),
             Fault::ResetLink { .. } => Feature::Disturbance(LINK_RESETS.to_owned()),
+            Fault::Intercept(what) if what.loss.words() == [BAD_REPLIES] => {
+                Feature::Disturbance(BAD_REPLIES.to_owned())
+            }
             _ => Feature::Kind(fault.kind()?),
         })
     }

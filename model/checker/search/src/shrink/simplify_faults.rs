@@ -171,9 +171,7 @@ pub(crate) fn narrow_claim<Op: Clone>(
         let is_own = |step: &Step<Op>| match &step.action {
             Action::Fault(Fault::Disturb { name, .. }) if name == own => true,
             Action::Fault(Fault::ResetLink { .. }) => own == LINK_RESETS,
-            Action::Fault(Fault::Intercept(what)) if what.loss == ReplyLoss::Reset => {
-                ReplyLoss::reset_word(&best.claim) == Some(own)
-            }
+            Action::Fault(Fault::Intercept(what)) => what.loss.word_in(&best.claim) == Some(own),
             Action::Fault(fault) => fault
                 .action_name()
                 .is_some_and(|name| own == ALL_ACTIONS || own == word_of_action(name)),
@@ -335,6 +333,11 @@ fn reduce_number(fault: &mut Fault, variant: usize) -> bool {
         Fault::AtFile { point, .. } if variant == 1 && point.nth > 2 => point.nth -= 1,
         Fault::Intercept(what) if variant == 0 && what.nth > 1 => what.nth = 1,
         Fault::Intercept(what) if variant == 1 && what.nth > 2 => what.nth -= 1,
+        Fault::Intercept(what) if variant == 2 && what.part.is_some() => what.part = None,
+        Fault::Intercept(what) if variant == 2 => {
+            let ReplyLoss::LastingError(error, _) = what.loss else { return false };
+            what.loss = ReplyLoss::Error(error);
+        }
         Fault::Disk { what, .. } | Fault::FileDamage { what, .. } => {
             return reduce_disk_fault(what, variant);
         }

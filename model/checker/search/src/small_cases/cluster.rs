@@ -36,6 +36,8 @@ pub(super) struct Cluster<Op> {
     pub read_back: fn(&Op) -> Option<Op>,
     /// One node of each class, beginning with the most important one.
     pub representatives: Vec<Target>,
+    /// Whether a node has replied to another one in a base run.
+    pub has_calls_between_nodes: bool,
     /// The nodes that have acknowledged a write.
     pub writers: Vec<NodeId>,
     /// For each node, the role that it has at rest, and a digest of its class without that role.

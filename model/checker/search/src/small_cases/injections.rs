@@ -113,7 +113,8 @@ impl Injection {
         let mut second = first.clone();
         second.nth += 1;
         let is_retried = self.peer.is_some() && first.loss != ReplyLoss::Crash && self.span != Late;
-        is_retried.then_some(Fault::Intercept(second))
+        let lasts = matches!(first.loss, ReplyLoss::LastingError(..));
+        (is_retried && !lasts).then_some(Fault::Intercept(second))
     }
 
     /// The longest faults are too costly for a pair.
@@ -158,7 +159,7 @@ pub(super) fn actions_at<Op>(cluster: &Cluster<Op>, node: &Target) -> Vec<Fault>
         id.and_then(|id| claim.named_nodes.get(id.index())).is_none_or(|it| it.has_upgrade);
     for own in claim.disturbances().iter().filter(|_| is_member) {
         let fits = match own.name.as_str() {
-            LINK_RESETS | DOWNGRADES => false,
+            LINK_RESETS | DOWNGRADES | schism_core::fault::BAD_REPLIES => false,
             UPGRADES => has_upgrade,
             name => action_of_word(name).is_none() && (is_dependency || !is_dependency_fault(name)),
         };
@@ -260,7 +261,8 @@ impl<'a, Op> Table<'a, Op> {
                 table.add_crashes_before(point, Name::CrashInBroadcast, 0);
             }
             PointEffect::Message { to, nth } => table.add_message_faults(point, *to, *nth),
-            PointEffect::Reply { caller, request, nth } => {
+            PointEffect::Request { .. } => table.add_bad_replies(point),
+            PointEffect::Reply { caller, request, nth, .. } => {
                 match caller {
                     Some(caller) => table.add_caller_faults(point, *caller),
                     None => table.add_interruptions(point),
@@ -269,6 +271,7 @@ impl<'a, Op> Table<'a, Op> {
                     (seen.node.into(), *caller, When::At(seen.at));
                 // With a kind of request, the step would count only the replies to those.
                 table.add_lost_replies(*caller, request.as_deref().filter(|_| *nth == 1), *nth);
+                table.add_bad_replies(point);
             }
             PointEffect::Answer => {
                 table.add_crashes_before(point, Name::CrashBeforeResponse, 1);
@@ -744,6 +747,12 @@ impl<'a, Op> Table<'a, Op> {
                 }
                 _ => self.add(Name::LostResponse, 2, Late, block_for(lengths.with_requests(Long))),
             }
+        }
+    }
+
+    fn add_bad_replies(&mut self, point: &Point) {
+        for (name, tier, span, fault) in super::bad_replies::list(self.cluster, &point.seen) {
+            self.add(name, tier, span, fault);
         }
     }
 

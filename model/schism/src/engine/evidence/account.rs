@@ -359,8 +359,8 @@ fn count_step(
         Fault::ResetLink { .. } if claim.has_link_resets() => {
             account.add(Topic::Fault, LINK_RESETS, &counts);
         }
-        Fault::Intercept(_) if kind == FaultKind::Disturbances => {
-            let word = schism_core::fault::ReplyLoss::reset_word(claim);
+        Fault::Intercept(what) if kind == FaultKind::Disturbances => {
+            let word = what.loss.word_in(claim);
             word.into_iter().for_each(|word| account.add(Topic::Fault, word, &counts));
         }
         // One step can have several effects, so the tally counts these.

@@ -1,4 +1,4 @@
-//! The part of the harness that passes the packets of a run to the decoder of its traffic.
+//! The part of the harness that passes the packets of a run to the decoder of its traffic, and to the steps that edit it.
 
 use super::SystemHarness;
 use crate::processes::simulated::server::{Message, Observations, Server};
@@ -6,10 +6,10 @@ use crate::processes::system::Topology;
 use crate::processes::traffic::{Judging, Traffic};
 use schism::{NodeId, Schedule};
 use schism_core::fault::{Fault, TestKind};
-use schism_core::schedule::Action;
+use schism_core::schedule::{Action, Step};
 use schism_linux_kernel::Packet;
 use schism_recording::trace::Trace;
-use schism_simulator::{Passage, TrafficObserver};
+use schism_simulator::{ChooseError, Passage, Relayed, ReplyEdit, ReplyEditor, TrafficObserver};
 use std::rc::Rc;
 
 fn packets(message: &Message) -> &[Packet] {
@@ -22,10 +22,14 @@ pub(super) fn new_observations(nodes: u32, system: &Topology) -> Rc<Observations
     observations
 }
 
-/// Whether a step waits for the response to a kind of request.
-pub(super) fn names_request<Op>(schedule: &Schedule<Op>) -> bool {
-    let mut actions = schedule.steps.iter().map(|step| &step.action);
-    actions.any(|it| matches!(it, Action::Fault(Fault::Intercept(what)) if what.request.is_some()))
+/// Whether a step waits for the response to a kind of request, or may edit a response.
+pub(super) fn needs_requests<Op>(schedule: &Schedule<Op>) -> bool {
+    let needs = |step: &Step<Op>| matches!(&step.action, Action::Fault(Fault::Intercept(it)) if it.request.is_some() || it.edits_reply());
+    schedule.claim.has_bad_replies() || schedule.steps.iter().any(needs)
+}
+
+fn to_messages(packets: Vec<Packet>) -> Vec<Message> {
+    packets.into_iter().map(|packet| Message::Link(packet.into())).collect()
 }
 
 pub(super) fn fault_steps<Op>(schedule: &Schedule<Op>) -> Vec<usize> {
@@ -50,6 +54,8 @@ impl SystemHarness {
                 first_fault: times.clone().min(),
                 last_fault: times.max(),
             };
+            let role_of = |node: NodeId| Some(&*self.claim.named_nodes.get(node.index())?.role);
+            traffic.count_dependencies(role_of, &mut trace.remarks.account);
             let results = (&mut trace.remarks.account, &mut trace.remarks.own_checks);
             trace.remarks.processes.traffic =
                 traffic.finish(&judging, system.is_smoke_test(), tests, results);
@@ -83,5 +89,52 @@ impl TrafficObserver<Message> for SystemHarness {
 
     fn end_setup(&self) {
         self.observations.traffic.borrow_mut().end_setup();
+    }
+}
+
+impl ReplyEditor<Message> for SystemHarness {
+    fn offer_requests(&self, link: [NodeId; 2], message: &Message, choose: ChooseError<'_>) {
+        if let Some(packet) = packets(message).first() {
+            self.observations.traffic.borrow_mut().offer_requests(link, packet, choose);
+        }
+    }
+
+    fn edit_reply(
+        &self,
+        link: [NodeId; 2],
+        reply: &Message,
+        step: usize,
+        edit: ReplyEdit,
+    ) -> Result<(), &'static str> {
+        let traffic = &mut *self.observations.traffic.borrow_mut();
+        let begun =
+            packets(reply).first().and_then(|it| traffic.edit_reply(link, it, (step, edit)));
+        begun.ok_or("its connection was ending, or another step was changing it")
+    }
+
+    fn relay(
+        &self,
+        link: [NodeId; 2],
+        mut message: Message,
+        has_arrived: bool,
+    ) -> Relayed<Message> {
+        let traffic = &mut *self.observations.traffic.borrow_mut();
+        let Message::Link(inner) = &mut message else { return Relayed::new(vec![message]) };
+        let Some(packet) = schism_linux_node::packet(inner) else {
+            inner.replace_remains(|it| traffic.relay(link, it, (has_arrived, true)).forward);
+            return Relayed::new(vec![message]);
+        };
+        let Relayed { forward, rest, back, outcomes } =
+            traffic.relay(link, packet.clone(), (has_arrived, false));
+        let [forward, rest, back] = [forward, rest, back].map(to_messages);
+        Relayed { forward, rest, back, outcomes }
+    }
+
+    fn release(&self, step: usize, bytes: Option<u32>) -> Vec<Message> {
+        to_messages(self.observations.traffic.borrow_mut().release(step, bytes))
+    }
+
+    fn end_edits(&self) {
+        self.observations.traffic.borrow_mut().end_edits();
     }
 }

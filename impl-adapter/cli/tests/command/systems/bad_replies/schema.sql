@@ -1,0 +1,1 @@
+create table if not exists shop.orders (id text);
