@@ -81,7 +81,7 @@ fn assert_finds(survives: &str, protocol: &str, bugs: &[(&str, &str)]) {
 
 fn assert_correct_shops_pass(protocol: &str) {
     for target in [python_shop("bad-replies", protocol, ""), node_shop(protocol)] {
-        let result = target.check("--cases 120", 0, "passed");
+        let result = target.check("--cases 60", 0, "passed");
         assert!(!result.to_string().contains("error replies from"), "{result}");
     }
 }

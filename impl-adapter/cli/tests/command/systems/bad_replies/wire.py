@@ -214,9 +214,8 @@ def mysql() -> None:
     shutdown = client.run("delete from t")
     same(MySql().run("select k from t where k > 2 for update nowait"), MySql().run("select k from t where k = 3"))
     same(injected, [mysql_case(is_prepared, True) for is_prepared in (False, True)])
-    # The server's own text and SQLSTATE for this number.
-    real = MySql().run("signal sqlstate '08S01' set mysql_errno = 1053, message_text = 'Server shutdown in progress'")
-    same(shutdown, real + b"<closed>")
+    # MySQL 9.6 sends these bytes if it gets SIGTERM while the statement waits for a lock. MariaDB only closes.
+    same(shutdown, b"$\0\0\1\xff\x1d\x04#08S01Server shutdown in progress<closed>")
 
 
 def grpc_errors() -> None:
