@@ -665,6 +665,7 @@ fn list_singles<Op>(cluster: &Cluster<Op>, runs: &BaseRuns<Op>) -> (Vec<Injectio
                 )))
         });
     }
+    bad_replies::postpone_repeats(tables.iter_mut().flatten());
     let points = tables.iter().filter(|table| !table.is_empty()).count() as u64;
     (sort_in_turns(tables.concat(), |injection| injection), points)
 }

@@ -74,7 +74,7 @@ fn assert_finds(survives: &str, protocol: &str, bugs: &[(&str, &str)]) {
         let result = python_shop(survives, protocol, bug).check("--cases 40", 1, failure);
         let mut steps = actions(&result);
         steps.retain(|step| !step.starts_with("run "));
-        let is_expected = |step: &String| step.contains(&format!("of store to shop and {fault}"));
+        let is_expected = |step: &String| step.contains(&format!(" and {fault}"));
         assert!(matches!(&steps[..], [step] if is_expected(step)), "{bug}: {steps:?}");
     }
 }
@@ -236,8 +236,8 @@ fn soak_each_bad_reply_of_http_exposes_its_bug() {
         ("keeps:IncompleteRead", "close midway"),
         ("keeps:ConnectionResetError", "reset midway"),
         ("keeps:TimeoutError", "stall for"),
-        ("ignores:429", "refuse with 429 on"),
-        ("ignores:503", "refuse with 503 on"),
+        ("ignores:429", "refuse with 429"),
+        ("ignores:503", "refuse with 503"),
         ("gives-up:503", "refuse with 503 for 70s"),
         ("repeats:502", "fail with 502"),
         ("repeats:504", "fail with 504"),
@@ -266,7 +266,7 @@ fn soak_each_refusal_of_postgres_exposes_its_bug() {
     let bugs = [
         ("ignores:40001", "refuse with serialization-failure"),
         ("ignores:40P01", "refuse with deadlock"),
-        ("ignores:57P01", "refuse with shutdown"),
+        ("ignores:closed", "refuse with shutdown"),
     ];
     assert_finds("bad-replies", "postgres", &bugs);
     assert_correct_shops_pass("postgres");

@@ -1,21 +1,24 @@
 //! Lists the steps that answer a request with an error, cut its reply short, or slow that down.
 
+use super::base_runs::Point;
 use super::cluster::Cluster;
 use super::injection_name::Name;
+use super::injections::Injection;
 use super::lengths::Span::{self, Brief, Long};
 use schism_core::fault::{Caller, Fault, Interception, ReplyLoss, ReplyPart, ServerError};
 use schism_history::id::NodeId;
-use schism_recording::injection_point::{InjectionPoint, PointEffect};
+use schism_history::seed::Seed;
+use schism_recording::injection_point::PointEffect;
+use std::collections::BTreeSet;
 
 /// The replicas of one role expect each other to fail, so the faults of their replies come this many tiers later.
 const REPLICA_TIERS: u8 = 2;
+/// See [`postpone_repeats`].
+const REPEAT_TIERS: u8 = 2;
 
 /// The faults that the fault model allows at a request or a reply, each with its name, its tier and its span.
-pub(super) fn list<Op>(
-    cluster: &Cluster<Op>,
-    seen: &InjectionPoint,
-) -> Vec<(Name, u8, Span, Fault)> {
-    let claim = &cluster.shape.claim;
+pub(super) fn list<Op>(cluster: &Cluster<Op>, point: &Point) -> Vec<(Name, u8, Span, Fault)> {
+    let (claim, seen) = (&cluster.shape.claim, &point.seen);
     let (caller, request, nth, entries) = match &seen.effect {
         PointEffect::Request { caller, request, nth, errors } => {
             (*caller, Some(request), *nth, error_entries(cluster, errors))
@@ -41,9 +44,25 @@ pub(super) fn list<Op>(
         let lasts =
             matches!(name, Name::SilenceWithinReply | Name::AbandonedReply | Name::LastingRefusal);
         let span = if lasts { Long } else { Brief };
+        // The reply to a write has little data that a caller could misread.
+        let tier = tier + u8::from(point.is_commit() && name != Name::CloseAtReply);
         (name, first_tier + tier, span, Fault::Intercept(Box::new(what)))
     };
     entries.into_iter().map(step).collect()
+}
+
+/// Moves each of these faults behind those of other requests if an earlier point has it at the same kind of request.
+pub(super) fn postpone_repeats<'a>(injections: impl Iterator<Item = &'a mut Injection>) {
+    let mut known = BTreeSet::new();
+    for injection in injections {
+        if let [Fault::Intercept(what)] = &injection.faults[..]
+            && what.request.is_some()
+            && what.edits_reply()
+            && !known.insert(Seed(0).fork_by_hash(what).0)
+        {
+            injection.tier += REPEAT_TIERS;
+        }
+    }
 }
 
 struct Entry {

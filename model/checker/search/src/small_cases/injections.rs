@@ -751,7 +751,7 @@ impl<'a, Op> Table<'a, Op> {
     }
 
     fn add_bad_replies(&mut self, point: &Point) {
-        for (name, tier, span, fault) in super::bad_replies::list(self.cluster, &point.seen) {
+        for (name, tier, span, fault) in super::bad_replies::list(self.cluster, point) {
             self.add(name, tier, span, fault);
         }
     }

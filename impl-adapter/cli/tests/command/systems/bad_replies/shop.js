@@ -48,12 +48,18 @@ const stores = {
   },
   grpc() {
     const grpc = require("@grpc/grpc-js");
-    const client = new grpc.Client("store:80", grpc.credentials.createInsecure());
+    // This client has no timeout for its handshake, so a call that fails gives its connection up.
+    const connect = () =>
+      new grpc.Client("store:80", grpc.credentials.createInsecure(), { "grpc.use_local_subchannel_pool": 1 });
+    let client = connect();
     const call = (method, request) => {
       const { promise, resolve, reject } = Promise.withResolvers();
       const end = (error, reply) => (error ? reject(error) : resolve(reply));
       client.makeUnaryRequest(`/Bank/${method}`, Buffer.from, String, request, { deadline: Date.now() + 3000 }, end);
-      return promise;
+      return promise.catch((error) => {
+        client = connect();
+        throw error;
+      });
     };
     return { add: (order) => call("Add", order), read: async () => (await call("Read", "")).split("\n") };
   },

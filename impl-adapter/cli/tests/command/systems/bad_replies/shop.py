@@ -85,8 +85,8 @@ class Sql:
             self.connection.cursor().execute("insert into orders values (%s)", [order])
             self.connection.commit()
         except Exception as error:
-            is_shutdown = "administrator command" in str(error)
-            raise StoreError("57P01" if is_shutdown else getattr(error, "pgcode", error.args[0])) from error
+            # For a session that has ended, psycopg2 has no code.
+            raise StoreError(getattr(error, "pgcode", error.args[0]) or "closed") from error
 
     def read(self) -> list[str]:
         cursor = self.connection.cursor()
