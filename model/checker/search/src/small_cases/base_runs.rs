@@ -91,6 +91,8 @@ pub(super) struct Point {
     pub began: Time,
     /// For a point of the upkeep, the base in which the writes go on after it.
     pub longer_base: Option<usize>,
+    /// Whether its node has just restarted.
+    pub is_in_recovery: bool,
 }
 
 impl Point {
@@ -103,6 +105,7 @@ impl Point {
             follows_disk: false,
             began,
             longer_base: None,
+            is_in_recovery: false,
         }
     }
 
@@ -511,7 +514,8 @@ impl<Op: Clone + PartialEq + Display> Surveyor<'_, Op> {
             let since = (&run.points[..], start.time);
             let points = points_of(self.cluster, self.runs.bases.len(), since, is_new);
             self.runs.bases.extend((!points.is_empty()).then_some(base));
-            self.runs.points.extend(points.into_iter().map(|(_, point)| point));
+            let points = points.into_iter().map(|(_, it)| Point { is_in_recovery: true, ..it });
+            self.runs.points.extend(points);
         }
     }
 

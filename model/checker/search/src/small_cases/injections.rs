@@ -66,7 +66,7 @@ pub(super) struct Injection {
     pub is_quiet: bool,
     /// Whether it delays a write that still completes, while other nodes write only other data.
     pub is_overtaken: bool,
-    /// Whether its point occurs only after many writes.
+    /// Whether its point occurs only after many writes or a restart. Such faults take turns of their own.
     pub is_in_upkeep: bool,
     /// For a [power loss before replies](Table::before_replies), the time between the requests and the fault.
     pub unanswered_for: Option<Duration>,
@@ -307,8 +307,9 @@ impl<'a, Op> Table<'a, Op> {
         }
         if let Some(base) = point.longer_base {
             table.add_lags(base);
-            table.entries.iter_mut().for_each(|entry| entry.is_in_upkeep = true);
         }
+        let is_in_upkeep = point.longer_base.is_some() || point.is_in_recovery;
+        table.entries.iter_mut().for_each(|entry| entry.is_in_upkeep = is_in_upkeep);
         table.entries
     }
 
