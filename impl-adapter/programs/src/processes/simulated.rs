@@ -303,7 +303,10 @@ fn verify_disturbance(system: &Topology, name: &str) -> Result<(), Error> {
         None if name == LINK_RESETS || PendingDiskFaults::LIMITS.contains(&name) => Ok(()),
         None if name == schism_core::fault::BAD_REPLIES => Ok(()),
         None if name == REMOVE_MEMBER || is_version_change(name) || is_action_word(name) => Ok(()),
-        None => Err(Error::new(format!("the disturbance `{name}` is not simulated"))),
+        None => Err(Error::new(match schism_target_file::disturbances::arguments(name) {
+            Ok(_) => format!("the disturbance `{name}` is not simulated"),
+            Err(unknown) => unknown,
+        })),
     }
 }
 

@@ -23,11 +23,15 @@ pub enum DiskCall {
     Removal,
     /// Making the entries of a directory durable.
     DirectorySync,
+    /// Looking up the status of a path that exists, as `stat` and `access` do.
+    Lookup,
+    /// Reading the entries of a directory.
+    Listing,
 }
 
 impl DiskCall {
     /// All calls. The index of each is its value as a number.
-    pub const ALL: [DiskCall; 9] = [
+    pub const ALL: [DiskCall; 11] = [
         DiskCall::Write,
         DiskCall::Sync,
         DiskCall::Read,
@@ -37,6 +41,8 @@ impl DiskCall {
         DiskCall::Truncation,
         DiskCall::Removal,
         DiskCall::DirectorySync,
+        DiskCall::Lookup,
+        DiskCall::Listing,
     ];
 
     /// The calls that can transfer fewer bytes than they were asked to.
@@ -55,6 +61,8 @@ impl DiskCall {
             DiskCall::Truncation => "truncation",
             DiskCall::Removal => "removal",
             DiskCall::DirectorySync => "directory-sync",
+            DiskCall::Lookup => "lookup",
+            DiskCall::Listing => "listing",
         }
     }
 

@@ -22,9 +22,14 @@ def sync_directory():
 
 
 def load():
+    names = []
+    with ignoring("listing"):
+        names = os.listdir(".")
+    if "values" not in names or ("lookup" in MISTAKES and not os.path.exists("values")):
+        return {}
     text = b""
     file = None
-    with suppress(FileNotFoundError), ignoring("open"):
+    with ignoring("open"):
         file = os.open("values", os.O_RDONLY)
     with ignoring("read"):
         while file is not None and (part := os.read(file, 1 << 16)):

@@ -45,6 +45,8 @@ fn soak_a_search_finds_each_other_overlooked_result() {
         ("crashes", "short-read", "shortens its next read", "`values`: the read transferred"),
         ("crashes", "short-write", "shortens its 2nd write", "`next`: the write transferred"),
         ("crashes", "open", " open", "`values`: the open failed with EIO"),
+        ("crashes", "lookup", "next lookup", "`values`: the lookup failed with EIO"),
+        ("crashes", "listing", "next listing", "`.`: the listing failed with EIO"),
         ("crashes", "truncation", "next truncation", "`next`: the truncation failed with EIO"),
         ("power-loss", "directory-sync", "sync", "lost acknowledged write"),
         ("power-loss", "repeated-sync", "sync", "succeeded, but wrote nothing"),
@@ -54,7 +56,7 @@ fn soak_a_search_finds_each_other_overlooked_result() {
         assert_found(&format!("{survives} disk-errors"), mistake, step, note);
     }
     for (claim, error) in LIMITS.split(' ').zip(["EROFS", "ENOSPC"]) {
-        assert_found(claim, "any-change", "disturb store", &format!("got {error} from a change"));
+        assert_found(claim, "any-change", "disturb store", &format!("failed with {error}"));
     }
 }
 

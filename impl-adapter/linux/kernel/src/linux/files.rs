@@ -261,7 +261,7 @@ impl Kernel {
         ];
         for (id, limit, error) in limits {
             if let Some((step, _)) = limit.filter(|_| met.contains(&id)) {
-                let text = format!("got {error} from a change of its files");
+                let text = format!("{} failed with {error}", failures::describe_change(call));
                 emit(Output::File(FileEffect::FailedCall { step, text }));
             }
         }

@@ -642,7 +642,7 @@ impl FaultKind {
             FaultKind::Congestion => "a link is congested: messages queue up, or are dropped",
             FaultKind::Hurry => "a node's clock jumps ahead, so its timers fire early",
             FaultKind::Slowness => "a node or its disk is slow",
-            FaultKind::DiskErrors => "a write or a sync fails, or the disk is full; the node stops",
+            FaultKind::DiskErrors => "a call on a file fails or is short, or the disk is full",
             FaultKind::Clocks => "a node's clock runs fast, slow or unevenly, or stops",
             FaultKind::DiskLies => "a disk reports data as durable, but loses it with the power",
             FaultKind::Damage => {

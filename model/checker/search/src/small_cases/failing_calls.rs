@@ -28,5 +28,6 @@ pub(super) fn time_before(point: &Point) -> When {
 
 /// Whether the harm of this fault is first in the node's memory, and not in its files.
 pub(super) fn misleads_node(fault: DiskFault) -> bool {
-    matches!(fault.aimed_call(), Some(DiskCall::Read | DiskCall::Open))
+    use DiskCall::{Listing, Lookup, Open, Read};
+    matches!(fault.aimed_call(), Some(Listing | Lookup | Open | Read))
 }

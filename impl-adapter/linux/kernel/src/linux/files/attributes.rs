@@ -416,6 +416,7 @@ impl Kernel {
     ) -> CallResult {
         let place = self.find_place(directory, path, flags)?;
         let status = self.shown_status(&place)?;
+        self.may_fail_lookup(&place)?;
         Ok(self.memory.write(result, Status { created: Plain::ZERO, ..status })?)
     }
 
@@ -430,6 +431,7 @@ impl Kernel {
     ) -> CallResult {
         let place = self.find_place(directory, path, flags)?;
         let status = self.shown_status(&place)?;
+        self.may_fail_lookup(&place)?;
         let split = |device| [libc::major(device), libc::minor(device)];
         let extended = ExtendedStatus {
             mask: libc::STATX_BASIC_STATS | libc::STATX_BTIME,
@@ -497,6 +499,7 @@ impl Kernel {
         }
         let place = self.find_place(directory, path, flags)?;
         let status = self.status_of(&place)?;
+        self.may_fail_lookup(&place)?;
         let mode = status.mode;
         match place.location {
             _ if self.files.containers.index_for(&place.path).is_some() => {

@@ -1,8 +1,9 @@
-//! Lets reads, opens, closes, renames, truncations, removals and syncs of directories fail, and reads and writes be
-//! short. It also lists these calls, so that a search can aim at each. Only the node's own calls on its disk count.
+//! Lets each [`DiskCall`] other than writes and syncs fail, and reads and writes be short. It also lists these calls,
+//! so that a search can aim at each. Only the node's own calls on its disk count.
 
+use super::Recorded;
 use super::content::Position;
-use super::paths::below;
+use super::paths::{Location, Place, below};
 use crate::linux::calls::descriptors::{Body, ObjectId, OpenFlags};
 use crate::linux::{CallResult, Kernel, emit, fail};
 use crate::{AimedDiskFault, FileEffect, Output, SeenFileCall};
@@ -28,7 +29,7 @@ impl Failures {
 }
 
 /// The last part of a path.
-pub(super) fn name_of(path: &[u8]) -> String {
+fn name_of(path: &[u8]) -> String {
     match below(path, schism_linux_types::FOLDER.as_bytes()) {
         Some([]) => ".".to_owned(),
         _ => {
@@ -36,6 +37,21 @@ pub(super) fn name_of(path: &[u8]) -> String {
             String::from_utf8_lossy(name).into_owned()
         }
     }
+}
+
+/// Names a change for a report, with its file if the call has a path.
+pub(super) fn describe_change(call: &Recorded) -> String {
+    let word = match call.number {
+        libc::SYS_write | libc::SYS_pwrite64 => return "had a write that".to_owned(),
+        libc::SYS_ftruncate | libc::SYS_fallocate => {
+            return "had a change of a length that".to_owned();
+        }
+        libc::SYS_openat => DiskCall::Open.word(),
+        libc::SYS_renameat2 => DiskCall::Rename.word(),
+        libc::SYS_unlinkat => DiskCall::Removal.word(),
+        _ => "creation",
+    };
+    format!("`{}`: the {word}", name_of(call.texts.first().copied().unwrap_or_default()))
 }
 
 impl Kernel {
@@ -80,6 +96,14 @@ impl Kernel {
         match self.files.is_on_disk(path) {
             true => self.meet_fault(call, path, [0, 0]).map(drop),
             false => Ok(()),
+        }
+    }
+
+    /// Fails if a fault waits for the lookup of a path. The status of an open file is in memory.
+    pub(super) fn may_fail_lookup(&mut self, place: &Place) -> CallResult {
+        match place.location {
+            Location::Own(_) => self.may_fail_at(DiskCall::Lookup, &place.path),
+            _ => Ok(()),
         }
     }
 

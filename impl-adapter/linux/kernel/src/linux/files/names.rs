@@ -475,7 +475,10 @@ impl Kernel {
         if file.path.ends_with(DELETED) {
             return fail(ENOENT);
         }
-        let (entries, mut next) = match file.listing.take() {
+        if file.listing.as_ref().is_none_or(|(entries, next)| *next < entries.len()) {
+            self.may_fail(DiskCall::Listing, id)?;
+        }
+        let (entries, mut next) = match self.file(id)?.listing.take() {
             Some(listing) => listing,
             None => (self.read_entries(id)?, 0),
         };
