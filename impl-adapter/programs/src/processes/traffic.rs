@@ -17,6 +17,7 @@ mod mysql;
 mod postgres;
 mod redis;
 mod relay;
+mod request;
 #[cfg(test)]
 mod tests;
 mod truncation;

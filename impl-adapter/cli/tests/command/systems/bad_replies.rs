@@ -242,7 +242,7 @@ fn soak_each_bad_reply_of_http_exposes_its_bug() {
         ("repeats:502", "fail with 502"),
         ("repeats:504", "fail with 504"),
         ("no-timeout", "stall forever"),
-        ("reads-once", "trickle 1 byte every 2ms"),
+        ("few-reads", "trickle 1 byte every 2ms"),
     ];
     assert_finds("bad-replies", "http", &bugs);
     assert_correct_shops_pass("http");

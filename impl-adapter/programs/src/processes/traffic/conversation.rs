@@ -1,6 +1,6 @@
 //! Recognises the protocol of a connection by its first bytes, and decodes both of its streams in bounded memory.
 
-use super::errors::{ErrorPlan, Request};
+use super::errors::ErrorPlan;
 use super::http1::Http1;
 use super::http2::{Http2, PREFACE};
 use super::message::{Decoder, Message, Messages, Obstacle, Part, Side};
@@ -8,7 +8,7 @@ use super::message::{append, as_text, keep_start};
 use super::mysql::MySql;
 use super::postgres::Postgres;
 use super::redis::Redis;
-use super::truncation::Framing;
+use super::request::{Framing, Request};
 use bytes::Bytes;
 use schism_core::fault::ServerError;
 use schism_core::secrets::hide_in_free_text;

@@ -10,79 +10,13 @@ mod postgres;
 mod redis;
 
 use super::message::Decoder;
+use super::request::{
+    Form, HttpRequest, Isolation, MySqlRequest, PostgresRequest, REST, Request, Statement,
+};
 use bytes::Bytes;
 use schism_core::fault::ServerError;
 use schism_recording::traffic::ReplyFault;
 use std::ops::Range;
-
-/// A request that may get an error.
-#[derive(Clone)]
-pub(super) struct Request {
-    pub exchange: u64,
-    /// The positions of the message that an error would replace. They end with [`Replacement::REST`] while its end is
-    /// unknown.
-    pub range: Range<u64>,
-    pub form: Form,
-}
-
-/// The facts about a request on which its errors depend.
-#[derive(Clone)]
-pub(super) enum Form {
-    Http(HttpRequest),
-    Grpc,
-    Postgres(PostgresRequest),
-    MySql(MySqlRequest),
-    /// Holds the command, and whether it is queued after `MULTI`.
-    Redis(String, bool),
-}
-
-#[derive(Clone, Copy)]
-pub(super) struct HttpRequest {
-    pub is_head: bool,
-    /// Whether the client has asked for the end of the connection, or may omit its body after an early response.
-    pub needs_close: bool,
-    /// Whether the server has kept the connection after an earlier response.
-    pub is_reused: bool,
-}
-
-#[derive(Clone, Copy)]
-pub(super) struct PostgresRequest {
-    /// Whether it is a `Query`, and no `Execute`.
-    pub is_simple: bool,
-    pub statement: Statement,
-    pub isolation: Isolation,
-    /// The position after its `Query` or its `Sync`.
-    pub end: u64,
-}
-
-#[derive(Clone, Copy)]
-pub(super) struct MySqlRequest {
-    pub statement: Statement,
-    pub is_prepared: bool,
-    /// Whether each query begins with its attributes.
-    pub has_attributes: bool,
-}
-
-/// The conflicts that a statement of SQL can have.
-#[derive(Clone, Copy, PartialEq, Eq, Default)]
-pub(super) enum Statement {
-    /// It locks rows.
-    Locking,
-    /// It only reads a table.
-    Reading,
-    /// It commits a transaction.
-    Commit,
-    #[default]
-    Other,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub(super) enum Isolation {
-    #[default]
-    ReadCommitted,
-    RepeatableRead,
-    Serializable,
-}
 
 /// The changes of a connection that produce an error.
 pub(super) struct ErrorPlan {
@@ -91,15 +25,10 @@ pub(super) struct ErrorPlan {
     pub answer: Answer,
 }
 
-/// Bytes that the server gets in place of some of the client's.
+/// Bytes that the server gets in place of some of the client's. If the range ends with [`REST`], so does the stream.
 pub(super) struct Replacement {
     pub range: Range<u64>,
     pub bytes: Vec<u8>,
-}
-
-impl Replacement {
-    /// The end of a range that has all later bytes. The stream ends after such a replacement.
-    pub(super) const REST: u64 = u64::MAX;
 }
 
 pub(super) enum Answer {
@@ -135,27 +64,6 @@ pub(super) struct Rewritten {
     pub closes: bool,
     /// Whether all faults have ended. A reply that has not come by then is left alone, unless its request was replaced.
     pub is_cancelled: bool,
-}
-
-impl Statement {
-    /// `kind` is that of `sql`, as in `SELECT orders`.
-    pub(super) fn of(kind: &str, sql: &str) -> Statement {
-        let locks_rows = || {
-            let words =
-                Vec::from_iter(sql.split([' ', '\t', '\r', '\n', ';']).filter(|it| !it.is_empty()));
-            words
-                .windows(2)
-                .any(|it| it[0].eq_ignore_ascii_case("for") && it[1].eq_ignore_ascii_case("update"))
-        };
-        match kind.split_once(' ').unwrap_or((kind, "")) {
-            ("INSERT" | "UPDATE" | "DELETE" | "MERGE" | "REPLACE", _) => Statement::Locking,
-            ("COMMIT" | "END", _) => Statement::Commit,
-            (_, "") => Statement::Other,
-            ("SELECT" | "WITH", _) if locks_rows() => Statement::Locking,
-            ("SELECT" | "WITH", _) => Statement::Reading,
-            _ => Statement::Other,
-        }
-    }
 }
 
 impl Request {
@@ -215,10 +123,7 @@ fn plan_shutdown(start: u64, farewell: &[u8], error: Vec<u8>) -> ErrorPlan {
     }
 
     ErrorPlan {
-        replacements: vec![Replacement {
-            range: start..Replacement::REST,
-            bytes: farewell.to_vec(),
-        }],
+        replacements: vec![Replacement { range: start..REST, bytes: farewell.to_vec() }],
         answer: Answer::Rewritten(Box::new(Shutdown(error))),
     }
 }

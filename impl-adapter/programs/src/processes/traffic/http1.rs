@@ -1,9 +1,8 @@
 //! Decodes HTTP/1 (RFC 9112). Bodies pass through, and only their start is kept. No header is ever shown.
 
-use super::errors::{Form, HttpRequest, Replacement};
 use super::message::{Decoder, Messages, Obstacle, Part, Side};
 use super::message::{as_text, keep_start, masked_if, name_or_wildcard};
-use super::truncation::Framing;
+use super::request::{Form, Framing, HttpRequest, REST};
 use bytes::{Buf, Bytes};
 use httparse::{EMPTY_HEADER, Header, Status};
 use schism_core::secrets::{hide_in_free_text, mentions_secret};
@@ -248,7 +247,7 @@ impl Http1 {
             let needs_close = may_omit_body || asks_to_close(request.version, headers);
             let form =
                 HttpRequest { is_head: method == "HEAD", needs_close, is_reused: out.last[1] > 0 };
-            out.add_request(out.last[0], out.position..Replacement::REST, Form::Http(form));
+            out.add_request(out.last[0], out.position..REST, Form::Http(form));
         }
         input.advance(size.unwrap_or(0));
         if self.methods.len() > PIPELINED_MAX { Err(Obstacle::TooLarge) } else { Ok(()) }

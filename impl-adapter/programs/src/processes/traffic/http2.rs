@@ -1,14 +1,15 @@
 //! Decodes the methods and statuses of HTTP/2 without TLS (RFC 9113), and those of gRPC. Bodies are skipped.
 
-use super::errors::Form;
 use super::http1::{request_kind, request_line, response_part};
 use super::message::{Decoder, Messages, Obstacle, Part, Side};
+use super::message::{HeaderTable, new_header_table};
+use super::request::Form;
 use bytes::{Buf, Bytes};
 use std::collections::BTreeSet;
 
 pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 pub(super) const FRAME_HEADER_SIZE: usize = 9;
-/// Maximum size of a block of headers, and of the dynamic table.
+/// Maximum size of a block of headers.
 const BLOCK_MAX: usize = 64 << 10;
 const OPEN_CALLS_MAX: usize = 1_024;
 
@@ -62,15 +63,6 @@ impl Default for Stream {
     fn default() -> Stream {
         Stream { hpack: new_header_table(), block: Vec::new(), skipped: 0 }
     }
-}
-
-/// Decodes the headers of one direction.
-pub(super) type HeaderTable = loona_hpack::Decoder<'static>;
-
-pub(super) fn new_header_table() -> HeaderTable {
-    let mut table = HeaderTable::new();
-    table.set_max_allowed_table_size(BLOCK_MAX);
-    table
 }
 
 /// A code that gRPC does not define means `UNKNOWN`.

@@ -1,8 +1,6 @@
 //! The messages that the decoder of each protocol produces, and the interface of such a decoder.
 
-use super::errors::{Form, Request};
-use super::http2::{HeaderTable, new_header_table};
-use super::truncation::Framing;
+use super::request::{Form, Framing, Request};
 use bytes::{Bytes, BytesMut};
 use schism_core::secrets::{MASK, Secrets};
 use schism_recording::traffic::Content;
@@ -15,6 +13,8 @@ pub(super) const CONTENT_MAX: usize = 8 << 10;
 const TEXT_MAX: usize = 600;
 /// A longer part of a path or a statement is data, and no part of its kind.
 const NAME_MAX: usize = 32;
+/// Maximum size of the dynamic table of HTTP/2.
+const HEADER_TABLE_MAX: usize = 64 << 10;
 /// Maximum number of requests on their way that can get an error.
 const REQUESTS_MAX: usize = 1_024;
 
@@ -52,6 +52,15 @@ impl Obstacle {
             Obstacle::TooLarge => "too large to decode",
         }
     }
+}
+
+/// Decodes the headers of one direction of HTTP/2.
+pub(super) type HeaderTable = loona_hpack::Decoder<'static>;
+
+pub(super) fn new_header_table() -> HeaderTable {
+    let mut table = HeaderTable::new();
+    table.set_max_allowed_table_size(HEADER_TABLE_MAX);
+    table
 }
 
 /// Decodes both directions of one connection.

@@ -1,10 +1,10 @@
 //! Decodes the protocol of MySQL and MariaDB. The first packet of a response has its status. Rows, the parameters of
 //! prepared statements and the packets of a login are skipped.
 
-use super::errors::{Form, MySqlRequest, Statement};
 use super::message::{CONTENT_MAX, Decoder, Messages, Obstacle, Part, Side};
 use super::message::{masked_if, text_or_size};
 use super::postgres::{statement_kinds, without_literals};
+use super::request::{Form, MySqlRequest, Statement};
 use bytes::{Buf, Bytes};
 use schism_core::secrets::mentions_secret;
 use schism_recording::traffic::{LOGIN, PREPARE};

@@ -3,9 +3,9 @@
 
 mod values;
 
-use super::errors::{Form, Isolation, PostgresRequest, Statement};
 use super::message::{CONTENT_MAX, Decoder, Messages, Obstacle, Part, Side};
 use super::message::{keep_start, masked_if, name_or_wildcard, text_or_size};
+use super::request::{Form, Isolation, PostgresRequest, Statement};
 use bytes::{Buf, Bytes, BytesMut};
 use postgres_protocol::message::backend::{ErrorResponseBody, Message};
 use schism_core::secrets::{MASK, mentions_secret};

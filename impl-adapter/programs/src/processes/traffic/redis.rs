@@ -1,8 +1,8 @@
 //! Decodes the protocol of Redis: RESP2, RESP3 and inline commands.
 
-use super::errors::Form;
 use super::message::{CONTENT_MAX, Decoder, Messages, Obstacle, Part, Side};
 use super::message::{masked_if, name_or_wildcard, text_or_size};
+use super::request::Form;
 use bytes::{Buf, Bytes};
 use resp_rs::ParseError;
 use resp_rs::resp3::{Frame, parse_frame};

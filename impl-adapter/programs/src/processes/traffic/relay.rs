@@ -5,6 +5,7 @@ use super::edited_stream::{EditedStream, Segment};
 use super::errors::{Answer, ErrorPlan, OwnAnswer, Replacement, Rewriter, Rewritten};
 use super::message::Side::{self, Client, Server};
 use super::message::append;
+use super::request::REST;
 use super::truncation::Truncation;
 use bytes::Bytes;
 use schism_linux_kernel::{Header, Packet, SegmentKind};
@@ -288,7 +289,7 @@ impl Relay {
         {
             stream.push(&all[next..index(range.start)]);
             stream.push(&std::mem::take(bytes));
-            stream.is_closed |= range.end == Replacement::REST;
+            stream.is_closed |= range.end == REST;
             next = index(range.end);
             if range.end > end && !stream.is_closed {
                 break;

@@ -2,23 +2,12 @@
 
 use super::http1::{BodyStart, find_body};
 use super::message::as_text;
+use super::request::Framing;
 use schism_core::fault::ReplyPart;
 use schism_simulator::ReplyEdit;
 
 const UNNOTICEABLE: &str =
     "only the end of its connection ends the reply, so no caller could notice an early end";
-
-/// The way in which a caller finds the end of a reply.
-#[derive(Clone, Copy)]
-pub(super) enum Framing {
-    /// `is_head` says that the reply has no body whatever its headers announce.
-    Http {
-        is_head: bool,
-    },
-    /// The protocol is known to have lengths or delimiters, or its connection has outlived a reply.
-    Delimited,
-    Unknown,
-}
 
 /// The start of one reply.
 pub(super) struct Truncation {

@@ -2,7 +2,7 @@
 
 The bug `ignores:ERROR` takes an error for a success, and `gives-up:ERROR` does so after six attempts. `repeats:ERROR`
 sends the order again, `keeps:EXCEPTION` returns the part of a response that came before that, and
-`reads-once` expects the whole body from one read. With `no-timeout`, it waits forever.
+`few-reads` takes five reads for the whole body. With `no-timeout`, it waits forever.
 """
 
 import contextlib
@@ -27,12 +27,12 @@ class Http:
         self.send("PUT", order).read()
 
     def read(self) -> list[str]:
-        response, body = self.send("GET", None), b""
-        if BUG == "reads-once":
-            return response.read1().decode().split()
+        response, body, reads = self.send("GET", None), b"", 0
         try:
             while piece := response.read1():
-                body += piece
+                body, reads = body + piece, reads + 1
+                if BUG == "few-reads" and reads == 5:
+                    return body.decode().split()
             if response.length:
                 raise http.client.IncompleteRead(body)
         except (OSError, http.client.HTTPException) as error:
@@ -123,7 +123,7 @@ class Handler(BaseHTTPRequestHandler):
                 self.connect().add(self.path[1:])
             elif f"gives-up:{error}" == BUG:
                 for _ in range(5):
-                    time.sleep(5)
+                    time.sleep(2)
                     with contextlib.suppress(StoreError):
                         self.connect().add(self.path[1:])
                         break

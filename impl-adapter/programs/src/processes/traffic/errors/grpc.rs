@@ -6,7 +6,8 @@
 
 use super::{Answer, ErrorPlan, Rewriter, Rewritten};
 use crate::processes::traffic::http2::{CONTINUATION, END_HEADERS, END_STREAM, FRAME_HEADER_SIZE};
-use crate::processes::traffic::http2::{HEADERS, HeaderTable, PUSH_PROMISE, fragment, status_name};
+use crate::processes::traffic::http2::{HEADERS, PUSH_PROMISE, fragment, status_name};
+use crate::processes::traffic::message::HeaderTable;
 use bytes::{Buf, BufMut, Bytes};
 use loona_hpack::encoder::encode_integer;
 use schism_core::fault::ServerError;

@@ -1,6 +1,6 @@
 //! The errors of a gateway in front of a server of HTTP/1. A refused request never reaches the server.
 
-use super::{Answer, ErrorPlan, HttpRequest, OwnAnswer, Replacement, Rewriter, Rewritten};
+use super::{Answer, ErrorPlan, HttpRequest, OwnAnswer, REST, Replacement, Rewriter, Rewritten};
 use crate::processes::traffic::http1::{ResponseHead, read_response_head};
 use bytes::{Buf, Bytes};
 use schism_core::fault::ServerError;
@@ -40,9 +40,8 @@ pub(super) fn plan(request: HttpRequest, range: Range<u64>, error: ServerError) 
         };
     }
     // A server that handles one connection at a time would wait forever for a request on an idle one.
-    let closes = request.needs_close || !request.is_reused || range.end == Replacement::REST;
-    let (after, end) =
-        if closes { (range.start + 1, Replacement::REST) } else { (range.end, range.end) };
+    let closes = request.needs_close || !request.is_reused || range.end == REST;
+    let (after, end) = if closes { (range.start + 1, REST) } else { (range.end, range.end) };
     ErrorPlan {
         replacements: vec![Replacement { range: range.start..end, bytes: Vec::new() }],
         answer: Answer::Own(OwnAnswer { after, bytes: response(error, request, closes), closes }),
