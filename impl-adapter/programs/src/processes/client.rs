@@ -525,6 +525,10 @@ impl Clients {
         let (RequestError::Unknown(text) | RequestError::Refused(text)) = &error else {
             return error;
         };
+        // An injected error may replace the response to a write that has taken effect.
+        if text.contains(super::traffic::INJECTED_BODY.trim_end()) {
+            return error;
+        }
         let own = &self.0.system.clients.own_errors;
         match own.redirect_target(text).and_then(|name| self.address_of(name)) {
             Some(address) => {

@@ -213,7 +213,7 @@ impl<'a, N: Node> Simulator<'a, N> {
             }
             Err(reason) => {
                 let record = self.plan.record(step);
-                record.note = Some(reason).filter(|_| !record.took_effect);
+                record.note = (!record.took_effect).then_some(reason);
                 self.release_bytes(step, hit.link, None);
                 None
             }

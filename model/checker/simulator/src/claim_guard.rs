@@ -164,7 +164,11 @@ impl<T: GuardedNode> ClaimGuard for [T] {
         }
         let Some(kind) = fault.kind() else { return Ok(()) };
         if !claim.includes(kind) {
-            return Err(format!("the fault model does not name {}", kind.word()));
+            let word = match fault {
+                Fault::Intercept(what) => what.loss.words().first().copied(),
+                _ => None,
+            };
+            return Err(format!("the fault model does not name {}", word.unwrap_or(kind.word())));
         }
         if matches!(fault, Fault::ResetLink { .. }) && !claim.has_link_resets() {
             return Err(format!(

@@ -20,6 +20,24 @@ use schism_history::time::{Time, micros};
 use schism_recording::trace::{EventKind, LossCause, MessageFault, NoiseFault};
 use std::time::Duration;
 
+/// The reason why a message does not arrive now, for the record.
+#[deny(clippy::wildcard_enum_match_arm)]
+#[inline]
+fn label_of(fate: &Fate, has_step: bool) -> Option<&'static str> {
+    match fate {
+        Fate::Passes
+        | Fate::Hit(
+            MessageFault::Delayed(_) | MessageFault::Duplicated(_) | MessageFault::Corrupted(_),
+        ) => None,
+        Fate::Cut => Some(LossCause::Cut.label()),
+        Fate::Held => Some("held back"),
+        Fate::Hit(MessageFault::Lost) if has_step => Some(LossCause::Dropped.label()),
+        Fate::Hit(MessageFault::Lost) => Some("lost"),
+        Fate::Hit(MessageFault::Reordered) => Some("waits to be overtaken"),
+        Fate::Hit(_) => unreachable!(),
+    }
+}
+
 impl<N: Node> Simulator<'_, N> {
     #[inline]
     pub(crate) fn send(&mut self, from: NodeId, to: NodeId, body: N::Message, key: u64) {
@@ -33,7 +51,6 @@ impl<N: Node> Simulator<'_, N> {
     }
 
     /// Puts a message on its link.
-    #[deny(clippy::wildcard_enum_match_arm)]
     pub(super) fn transmit(&mut self, from: NodeId, to: NodeId, body: N::Message, key: u64) {
         if self.loses_on_silent_connection([from, to], &body) {
             return;
@@ -81,18 +98,7 @@ impl<N: Node> Simulator<'_, N> {
             matches!(fate, Fate::Passes) || self.phase.quiesce.is_none(),
             "a fault hits a message in the quiesce phase"
         );
-        let lost = match fate {
-            Fate::Passes
-            | Fate::Hit(
-                MessageFault::Delayed(_) | MessageFault::Duplicated(_) | MessageFault::Corrupted(_),
-            ) => None,
-            Fate::Cut => Some(LossCause::Cut.label()),
-            Fate::Held => Some("held back"),
-            Fate::Hit(MessageFault::Lost) if step.is_some() => Some(LossCause::Dropped.label()),
-            Fate::Hit(MessageFault::Lost) => Some("lost"),
-            Fate::Hit(MessageFault::Reordered) => Some("waits to be overtaken"),
-            Fate::Hit(_) => unreachable!(),
-        };
+        let lost = label_of(&fate, step.is_some());
         self.record(Some(sent), Some(from), || EventKind::Sent { to, text, lost });
         let message = MessageInTransit { from, to, body, key, sent, cause: self.cause.next() };
         self.set_identity_from(key, from, key);

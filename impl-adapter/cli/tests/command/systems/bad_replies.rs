@@ -290,3 +290,18 @@ fn soak_each_status_of_grpc_exposes_its_bug() {
     assert_finds("bad-replies", "grpc", &bugs);
     assert_correct_shops_pass("grpc");
 }
+
+#[test]
+#[ignore = "needs /usr/bin/python3"]
+fn an_injected_error_is_not_taken_for_a_refusal_of_the_server() {
+    let keys = "version = 6\npromise = 'linearizable'\nsurvives = 'bad-replies'\nclient-refusals = ['^500']\n\
+        [roles.store]\nport = 80\nstart = '/usr/bin/python3 -S {here}/store.py {dir}'\nclient = 'http /{key}'";
+    let target = Target::new(keys, &[]);
+    target.write("store.py", include_str!("failing_calls.py"));
+    let steps = "@0ms intercept the 1st reply of store to clients and fail with 500; \
+        @+0ms c0 -> store put k1 1; @+100ms c1 -> store get k1";
+    target.write("steps", &format!("nodes 1 quiet survives bad-replies; {steps}"));
+    target.expect("replay steps --target my.toml", 0, "3 of its 3 steps took effect");
+    target.write("steps", &format!("nodes 1 quiet survives crashes; {steps}"));
+    target.expect("replay steps --target my.toml", 3, "the fault model does not name bad-replies");
+}

@@ -4,14 +4,14 @@ import json
 import os
 import socket
 import sys
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 
 MISTAKES = sys.argv[2:]
 os.chdir(sys.argv[1])
 
 
 def ignoring(mistake):
-    return suppress(OSError) if mistake in MISTAKES else suppress()
+    return suppress(OSError) if mistake in MISTAKES else nullcontext()
 
 
 def sync_directory():

@@ -167,16 +167,28 @@ pub(super) struct BodyStart {
     pub position: u64,
     /// That of the body, or of its first chunk. `None` if the body ends with the connection.
     pub size: Option<u64>,
+    /// The end of its first chunk, if more data is known to follow.
+    pub boundary: Option<u64>,
 }
 
 /// `None` unless the bytes begin with the head of a response, and with the size of its first chunk if it has chunks.
 pub(super) fn find_body(bytes: &[u8], is_head: bool) -> Option<BodyStart> {
     let head = read_response_head(bytes, is_head).ok()??;
     if !head.is_chunked {
-        return Some(BodyStart { position: head.size as u64, size: head.body_size });
+        return Some(BodyStart {
+            position: head.size as u64,
+            size: head.body_size,
+            boundary: None,
+        });
     }
     let (line, size) = complete(httparse::parse_chunk_size(&bytes[head.size..])).ok()??;
-    Some(BodyStart { position: (head.size + line) as u64, size: Some(size) })
+    let position = (head.size + line) as u64;
+    let has_more = |end: &u64| {
+        let rest = bytes.get(*end as usize..).unwrap_or_default();
+        matches!(complete(httparse::parse_chunk_size(rest)), Ok(Some((_, 1..))))
+    };
+    let boundary = size.checked_add(position + 2).filter(|end| size > 0 && has_more(end));
+    Some(BodyStart { position, size: Some(size), boundary })
 }
 
 impl Stream {

@@ -365,7 +365,7 @@ impl Relay {
             }
             ReplyEdit::Divide(_) => stream.limit = Some(position),
             ReplyEdit::Abandon(_) => {
-                (stream.limit, self.abandoned_at) = (Some(position), Some(position))
+                (stream.limit, self.abandoned_at) = (Some(position), Some(position));
             }
             ReplyEdit::Withhold(_) | ReplyEdit::Trickle(_) => {
                 (stream.limit, self.holder) = (Some(position), Some((step, is_slow)));

@@ -54,9 +54,11 @@ impl Truncation {
         let size = self.seen.len() as u64;
         Some(match self.framing {
             Framing::Http { is_head } => match find_body(&self.seen, is_head)? {
-                BodyStart { position, size: Some(0) } => (position / 2, true),
-                BodyStart { position, size: Some(size) } => (position + size / 2, true),
-                BodyStart { position, size: None } => (position.midpoint(size), false),
+                // A reader of records notices a cut within one.
+                BodyStart { boundary: Some(boundary), .. } => (boundary, true),
+                BodyStart { position, size: Some(0), .. } => (position / 2, true),
+                BodyStart { position, size: Some(size), .. } => (position + size / 2, true),
+                BodyStart { position, size: None, .. } => (position.midpoint(size), false),
             },
             Framing::Delimited => (size / 2, true),
             // Binary protocols have lengths, and most others end their messages with a line break.
@@ -88,6 +90,8 @@ mod tests {
         assert_eq!(part(get, &[line, sized, "abcd"]), Ok(format!("{line}{sized}ab")));
         let found = part(get, &[line, chunked, "6\r\nabcdef\r\n0\r\n\r\n"]);
         assert_eq!(found, Ok(format!("{line}{chunked}6\r\nabc")));
+        let found = part(get, &[line, chunked, "2\r\na\n\r\n2\r\nb\n\r\n0\r\n\r\n"]);
+        assert_eq!(found, Ok(format!("{line}{chunked}2\r\na\n\r\n")));
         assert_eq!(part(Framing::Http { is_head: true }, &[line, sized]), Ok(format!("{line}Co")));
     }
 

@@ -232,7 +232,7 @@ pub(super) const ERRORS: &[(&str, &str)] = &[
     ),
     (
         "nodes 3\n@0ms disk n2 sulks",
-        "line 2, column 14: unknown disk fault `sulks`: expected one of fails, is, lies, \
+        "line 2, column 14: unknown disk fault `sulks`: expected one of fails, shortens, is, lies, \
          tears, misdirects, flips, loses, writes",
     ),
     (

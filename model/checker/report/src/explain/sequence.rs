@@ -276,9 +276,8 @@ impl Builder<'_> {
         if self.selection.repeats.contains_key(&index) {
             rows[0].marks.insert(0, "repeated".to_owned());
         }
-        if let Some(response) = rows.get_mut(1).filter(|_| call.is_error()) {
-            let is_injected =
-                matches!(call.fault, Some(ReplyFault::Refused | ReplyFault::Replaced(_)));
+        let is_injected = matches!(call.fault, Some(ReplyFault::Refused | ReplyFault::Replaced(_)));
+        if let Some(response) = rows.get_mut(1).filter(|_| is_injected || call.is_error()) {
             response.marks.push(if is_injected { "injected" } else { "error" }.to_owned());
         }
         if rows.len() == 1

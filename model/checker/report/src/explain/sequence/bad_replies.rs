@@ -84,7 +84,9 @@ impl BadReply {
             let is_same = next.request.content.text == call.request.content.text;
             let request =
                 if is_same { "it again".to_owned() } else { quote(&next.request.content.text) };
-            format!("sent {request} to {}", name(next.server))
+            let is_related = is_same || self.served.is_some() || call.test.is_some();
+            let doubt = if is_related { "" } else { ", perhaps for another caller" };
+            format!("sent {request} to {}{doubt}", name(next.server))
         });
         let served = self.served.map(|index| &calls[index]).and_then(|served| {
             Some(format!(
