@@ -44,6 +44,10 @@ class Http:
     def send(self, method: str, body: str | None) -> http.client.HTTPResponse:
         self.connection.request(method, "/orders", body)
         response = self.connection.getresponse()
+        if response.length is None:
+            # The library takes the end of the connection for the end of the headers.
+            response.close()
+            raise http.client.IncompleteRead(b"")
         if response.status != 200:
             response.read()
             raise StoreError(response.status)
