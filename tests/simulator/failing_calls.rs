@@ -93,3 +93,17 @@ fn a_call_that_returns_no_count_is_never_short_and_one_that_returns_no_error_tak
     assert_eq!(run("shortens its next read", 0), (vec![10, 10, 10], Vec::new()));
     assert_eq!(run("fails its next truncation", 7).0, [10]);
 }
+
+#[test]
+fn a_fault_that_begins_while_its_node_is_down_hits_the_recovery() {
+    let boot = |io: &mut Io<Store>| {
+        if io.disk().try_read("log").is_err() {
+            io.disk().append("log", &[2; 3]);
+        }
+        Caller::boot(io)
+    };
+    let text = "nodes 1 quiet survives crashes disk-errors; @1ms crash n1; @2ms disk n1 fails its next read; \
+                @3ms restart n1; @4ms c0 -> n1 get k0";
+    let trace = execute(&text.parse().expect("the steps are valid"), &boot, Recording::default());
+    assert_eq!(trace.history.operations[0].outcome, Outcome::Ok(Answer(Some(13))));
+}

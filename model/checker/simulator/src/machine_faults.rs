@@ -61,9 +61,8 @@ impl<N: Node> Simulator<'_, N> {
                 self.fail_call(id, (nth, call), (step, kept_percent))?;
             }
             DiskFault::Short { nth, call } => {
-                self.may_go_down(id)?;
                 let fault = AimedFault { call, spared: nth.saturating_sub(1), is_short: true };
-                self.disk_faults(id).aimed = Some((step, fault));
+                self.aim_at_call(step, id, fault)?;
             }
             DiskFault::Full { lasts, kept_percent } => {
                 self.may_go_down(id)?;
@@ -114,13 +113,30 @@ impl<N: Node> Simulator<'_, N> {
         (nth, call): (u32, DiskCall),
         fault: (usize, u8),
     ) -> Result<(), NoEffectReason> {
+        let spared = nth.saturating_sub(1);
+        if !call.stores_data() {
+            return self.aim_at_call(fault.0, id, AimedFault { call, spared, is_short: false });
+        }
         self.may_go_down(id)?;
-        let (faults, spared) = (self.disk_faults(id), nth.saturating_sub(1));
+        let faults = self.disk_faults(id);
         match call {
             DiskCall::Write => (faults.next_write, faults.spared_writes) = (Some(fault), spared),
-            DiskCall::Sync => (faults.next_sync, faults.spared_syncs) = (Some(fault), spared),
-            _ => faults.aimed = Some((fault.0, AimedFault { call, spared, is_short: false })),
+            _ => (faults.next_sync, faults.spared_syncs) = (Some(fault), spared),
         }
+        Ok(())
+    }
+
+    /// A node that is down meets the fault when it recovers.
+    fn aim_at_call(
+        &mut self,
+        step: usize,
+        id: NodeId,
+        fault: AimedFault,
+    ) -> Result<(), NoEffectReason> {
+        if !self.process(id).is_down() {
+            self.may_go_down(id)?;
+        }
+        self.disk_faults(id).aimed = Some((step, fault));
         Ok(())
     }
 

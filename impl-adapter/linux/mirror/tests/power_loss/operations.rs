@@ -148,7 +148,7 @@ fn a_search_aims_at_a_directory_only_if_the_program_syncs_one() {
 
 #[test]
 fn a_repeated_sync_saves_the_data_of_a_failed_one_only_after_another_write() {
-    let steps = "@1ms crash n1; @2ms disk n1 fails its next sync; @3ms restart n1; \
+    let steps = "@1ms disk n1 fails its next sync; @2ms crash n1; @3ms restart n1; \
                  @4ms power-loss n1; @5ms restart n1";
     let length_after = |version, between: &[Operation]| {
         let failed =
