@@ -1,7 +1,7 @@
 //! The messages that the decoder of each protocol produces, and the interface of such a decoder.
 
 use super::request::{Form, Framing, Request};
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use schism_core::secrets::{MASK, Secrets};
 use schism_recording::traffic::Content;
 use std::collections::VecDeque;
@@ -90,6 +90,39 @@ pub(super) trait Decoder: Send {
     /// Takes the table with which the server compresses its headers. No later header may refer to it.
     fn take_header_table(&mut self) -> HeaderTable {
         new_header_table()
+    }
+}
+
+/// Skips all but the first [`CONTENT_MAX`] bytes of each message, in a protocol that announces their sizes.
+#[derive(Default)]
+pub(super) struct LongMessages {
+    /// For each side, the number of bytes that are still to be skipped.
+    left: [usize; 2],
+}
+
+impl LongMessages {
+    /// The start of a message of this size, once `input` has it. The caller removes that start from its input.
+    pub(super) fn begin<'a>(
+        &mut self,
+        side: Side,
+        input: &'a [u8],
+        size: usize,
+    ) -> Option<&'a [u8]> {
+        let start = input.get(..size.min(CONTENT_MAX))?;
+        self.left[side as usize] = size - start.len();
+        Some(start)
+    }
+
+    /// Removes the rest of a long message from `input`, as far as it has come. Returns whether there was any.
+    pub(super) fn skip(&mut self, side: Side, input: &mut Bytes) -> bool {
+        let count = input.len().min(self.left[side as usize]);
+        input.advance(count);
+        self.left[side as usize] -= count;
+        count > 0
+    }
+
+    pub(super) const fn is_skipping(&self, side: Side) -> bool {
+        self.left[side as usize] > 0
     }
 }
 

@@ -1,7 +1,7 @@
 //! Decodes the protocol of MySQL and MariaDB. The first packet of a response has its status. Rows, the parameters of
 //! prepared statements and the packets of a login are skipped.
 
-use super::message::{CONTENT_MAX, Decoder, Messages, Obstacle, Part, Side};
+use super::message::{Decoder, LongMessages, Messages, Obstacle, Part, Side};
 use super::message::{masked_if, text_or_size};
 use super::postgres::{statement_kinds, without_literals};
 use super::request::{Form, MySqlRequest, Statement};
@@ -42,8 +42,7 @@ pub(super) struct MySql {
     /// Those of the server, and after the client's first packet those of both.
     capabilities: Option<u32>,
     has_login: bool,
-    /// For each side, the number of bytes that are left of a long packet.
-    skipped: [usize; 2],
+    long_messages: LongMessages,
     /// The commands without a response.
     pending: VecDeque<Command>,
     /// The texts of the prepared statements by their ids.
@@ -169,7 +168,7 @@ impl Decoder for MySql {
     }
 
     fn is_between_replies(&self) -> bool {
-        self.skipped[Side::Server as usize] == 0
+        !self.long_messages.is_skipping(Side::Server)
     }
 
     fn decode(
@@ -178,15 +177,13 @@ impl Decoder for MySql {
         input: &mut Bytes,
         out: &mut Messages,
     ) -> Result<(), Obstacle> {
-        let skipped = &mut self.skipped[side as usize];
-        if *skipped > 0 {
-            *skipped -= input.split_to(input.len().min(*skipped)).len();
+        if self.long_messages.skip(side, input) {
             return Ok(());
         }
         let Some((size, sequence)) = read_header(input) else { return Ok(()) };
-        let kept = size.min(CONTENT_MAX);
-        let Some(payload) = input[HEADER_SIZE..].get(..kept) else { return Ok(()) };
-        *skipped = size - kept;
+        let Some(payload) = self.long_messages.begin(side, &input[HEADER_SIZE..], size) else {
+            return Ok(());
+        };
         match (side, payload.split_first()) {
             (Side::Server, _) if self.capabilities.is_none() => {
                 self.capabilities = Some(read_greeting(payload).ok_or(Obstacle::Malformed)?);
@@ -198,7 +195,7 @@ impl Decoder for MySql {
             (Side::Server, Some((code, body))) => self.read_response((*code, body), sequence, out),
             _ => {}
         }
-        input.advance(HEADER_SIZE + kept);
+        input.advance(HEADER_SIZE + payload.len());
         if self.pending.len() > PIPELINED_MAX { Err(Obstacle::TooLarge) } else { Ok(()) }
     }
 }

@@ -3,7 +3,7 @@
 
 mod values;
 
-use super::message::{CONTENT_MAX, Decoder, Messages, Obstacle, Part, Side};
+use super::message::{CONTENT_MAX, Decoder, LongMessages, Messages, Obstacle, Part, Side};
 use super::message::{keep_start, masked_if, name_or_wildcard, text_or_size};
 use super::request::{Form, Isolation, PostgresRequest, Statement};
 use bytes::{Buf, Bytes, BytesMut};
@@ -27,8 +27,7 @@ const SERVER_CLASSES: [&str; 6] = ["08", "53", "57", "58", "F0", "XX"];
 pub(super) struct Postgres {
     /// Whether the server's next byte accepts or declines encryption.
     negotiates_encryption: bool,
-    /// For each side, the number of bytes that are left of a long message.
-    skipped: [usize; 2],
+    long_messages: LongMessages,
     /// Their names and texts, the latest first.
     statements: VecDeque<(String, String)>,
     /// Whether the last request ended with a `Sync`, and whether the next `Sync` belongs to it, too.
@@ -317,7 +316,7 @@ impl Decoder for Postgres {
     }
 
     fn is_between_replies(&self) -> bool {
-        self.skipped[Side::Server as usize] == 0
+        !self.long_messages.is_skipping(Side::Server)
     }
 
     fn decode(
@@ -326,9 +325,7 @@ impl Decoder for Postgres {
         input: &mut Bytes,
         out: &mut Messages,
     ) -> Result<(), Obstacle> {
-        let skipped = &mut self.skipped[side as usize];
-        if *skipped > 0 {
-            *skipped -= input.split_to(input.len().min(*skipped)).len();
+        if self.long_messages.skip(side, input) {
             return Ok(());
         } else if side == Side::Server && std::mem::take(&mut self.negotiates_encryption) {
             return if input.get_u8() == b'N' { Ok(()) } else { Err(Obstacle::Encrypted) };
@@ -340,9 +337,7 @@ impl Decoder for Postgres {
         if !(5..LENGTH_MAX).contains(&size) {
             return Err(Obstacle::Malformed);
         }
-        let kept = size.min(CONTENT_MAX);
-        let Some(frame) = input.get(..kept) else { return Ok(()) };
-        *skipped = size - kept;
+        let Some(frame) = self.long_messages.begin(side, input, size) else { return Ok(()) };
         match (side, frame) {
             (Side::Server, _) => self.read_backend(frame, out).or(Err(Obstacle::Malformed))?,
             (_, [0, _, _, _, 0x04, 0xd2, ..]) => self.negotiates_encryption = true,
@@ -353,7 +348,7 @@ impl Decoder for Postgres {
             }
             _ => self.read_frontend((frame[0], size), &frame[5..], out),
         }
-        input.advance(kept);
+        input.advance(frame.len());
         Ok(())
     }
 }

@@ -2,8 +2,8 @@
 
 use super::conversation::{BUFFER_MAX, Conversation};
 use super::http2::PREFACE;
-use super::message::Part;
 use super::message::Side::{self, Client, Server};
+use super::message::{CONTENT_MAX, Part};
 
 type Turns = Vec<(Side, Vec<u8>)>;
 
@@ -160,6 +160,32 @@ fn postgres_has_logins_and_prepared_statements() {
             ["3! error 57P01", "error 57P01 ***"],
         ],
     );
+}
+
+#[test]
+fn a_database_is_still_decoded_after_long_messages() {
+    let padded = |start: &[u8]| [start, &[b' '; 3 * CONTENT_MAX]].concat();
+    let postgres = alternating(&[
+        &tagged(&[&padded(b"QBEGIN"), b"QEND\0"]),
+        &tagged(&[&padded(b"N"), b"ZT", b"ZI"]),
+    ]);
+    let packet = |sequence: u8, payload: &[u8]| {
+        [&payload.len().to_le_bytes()[..3], &[sequence], payload].concat()
+    };
+    let mysql = vec![
+        (Server, packet(0, &[&b"\x0a9\0"[..], &[0; 20]].concat())),
+        (Client, packet(1, &[0; 4])),
+        (Server, packet(2, &[0])),
+        (Client, [packet(0, &padded(b"\x03BEGIN")), packet(0, b"\x03END")].concat()),
+        (Server, [packet(1, &padded(&[0])), packet(1, &[0])].concat()),
+    ];
+    // MySQL is recognised only if its first segment has six bytes.
+    for size in [usize::MAX, 7] {
+        let heads =
+            |turns| Vec::from_iter(decode(turns, size, false).into_iter().map(|[it, _]| it));
+        assert_eq!(heads(&postgres), ["1> BEGIN", "2> END", "1< ok", "2< ok"]);
+        assert_eq!(heads(&mysql), ["1> LOGIN", "1< ok", "2> BEGIN", "3> END", "2< ok", "3< ok"]);
+    }
 }
 
 #[test]
