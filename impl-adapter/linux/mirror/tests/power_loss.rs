@@ -5,7 +5,7 @@ mod operations;
 
 use schism::seed::Draws;
 use schism::spec::kv::PutGet;
-use schism::{Event, Io, Node, Seed};
+use schism::{Event, Io, Node, Seed, Trace};
 use schism_base::kernel_version::KernelVersion;
 use schism_core::fault::KeptPages;
 use schism_files_core::{Disk, Guarantees, Image, Keeping, Kept, Operation, ROOT};
@@ -45,6 +45,20 @@ fn after_faults(lives: [Vec<Operation>; 2], first: &str, second: &str) -> (Image
 
 /// The same for any lives and steps, on a version of the kernel.
 fn after_steps(lives: &[Vec<Operation>], kernel: u8, steps: &str) -> (Image, Vec<String>) {
+    let (image, trace) = run_steps(lives, kernel, steps);
+    (image, trace.remarks.notes.into_iter().map(|(_, note)| note).collect())
+}
+
+/// The files after steps that must all take effect.
+fn after_effective_steps(lives: &[Vec<Operation>], kernel: u8, steps: &str) -> Image {
+    let (image, trace) = run_steps(lives, kernel, steps);
+    for (index, step) in trace.steps.iter().enumerate() {
+        assert!(step.took_effect, "step {index} had no effect: {:?}", step.note);
+    }
+    image
+}
+
+fn run_steps(lives: &[Vec<Operation>], kernel: u8, steps: &str) -> (Image, Trace<Idle>) {
     let lives = lives.to_vec();
     let found = Arc::new(Mutex::new(Image::default()));
     let shared = found.clone();
@@ -68,7 +82,7 @@ fn after_steps(lives: &[Vec<Operation>], kernel: u8, steps: &str) -> (Image, Vec
     let recording = Recording { events: true, ..Recording::default() };
     let trace = execute(&text.parse().expect("it is valid"), &boot, recording);
     let image = found.lock().expect("nothing panics").clone();
-    (image, trace.remarks.notes.into_iter().map(|(_, note)| note).collect())
+    (image, trace)
 }
 
 fn create(name: &str, file: u64) -> Operation {

@@ -1,6 +1,6 @@
 //! Crash points, injection points and reports see the operations on real files as data.
 
-use super::{LATEST, after_steps, create, write};
+use super::{LATEST, after_effective_steps, create, write};
 use schism::spec::kv::PutGet;
 use schism::{Event, Io, Node, Trace};
 use schism_core::fault::FileOperation;
@@ -154,7 +154,7 @@ fn a_repeated_sync_saves_the_data_of_a_failed_one_only_after_another_write() {
         let failed =
             [create("a", 1), write(0, b"x"), Operation::FailedSync { file: 1, percent: 0 }];
         let life = [&failed, between, &[SYNC_FILE]].concat();
-        after_steps(&[Vec::new(), life], version, steps).0.content(1).map(Content::length)
+        after_effective_steps(&[Vec::new(), life], version, steps).content(1).map(Content::length)
     };
     assert_eq!(length_after(LATEST, &[]), Some(0));
     assert_eq!(length_after(LATEST, &[write(1, b"y")]), Some(2));
@@ -163,11 +163,11 @@ fn a_repeated_sync_saves_the_data_of_a_failed_one_only_after_another_write() {
 
 #[test]
 fn a_failed_sync_of_a_file_makes_no_other_name_durable() {
-    let steps = "@1ms crash n1; @2ms disk n1 fails its next sync keeping 100%; @3ms restart n1; \
+    let steps = "@1ms disk n1 fails its next sync keeping 100%; @2ms crash n1; @3ms restart n1; \
                  @4ms power-loss n1; @5ms restart n1";
     let count_files = |version, file| {
         let life = vec![create("a", 1), Operation::FailedSync { file, percent: 100 }];
-        after_steps(&[Vec::new(), life], version, steps).0.files().len()
+        after_effective_steps(&[Vec::new(), life], version, steps).files().len()
     };
     // The file 2 has no name and no data, as after `O_TMPFILE`.
     assert_eq!([count_files(LATEST, 2), count_files(LATEST, ROOT)], [0, 1]);
