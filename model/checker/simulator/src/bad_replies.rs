@@ -140,6 +140,7 @@ impl<'a, N: Node> Simulator<'a, N> {
         if self.is_request([server, caller], &body) {
             editor.offer_requests(link, &body, &mut |request, errors| {
                 self.list_request([server, caller], request, errors);
+                self.note_impossible_error([server, caller], request, errors);
                 let is_selected = |what: &Interception, _| {
                     what.loss.error().is_some_and(|it| errors.contains(&it))
                 };

@@ -7,7 +7,7 @@ use super::run_step::{FaultStart, NOTE_NOT_TRIGGERED, NoEffectReason};
 use super::{MessageInTransit, Simulator};
 use schism_base::invariant;
 use schism_core::fault::{Caller, CrashPoint, EffectKind, Interception, LinkFault};
-use schism_core::fault::{Fault, ReplyKind, ReplyLoss, ReplyPart, Seen, Segment};
+use schism_core::fault::{Fault, ReplyKind, ReplyLoss, ReplyPart, Seen, Segment, ServerError};
 use schism_core::node::{Effect, Node};
 use schism_history::id::NodeId;
 use schism_history::numbers::format_count;
@@ -46,8 +46,19 @@ struct WaitingStep {
     /// The kinds of requests whose replies it has let pass.
     other_kinds: Vec<String>,
     is_note_full: bool,
+    note_subject: NoteSubject,
     /// Set once a lasting error has begun.
     outage: Option<Outage>,
+}
+
+/// The traffic that the note of a waiting step describes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NoteSubject {
+    Nothing,
+    /// A request that cannot get the step's error. No request so far could.
+    UnsuitableRequest,
+    /// The requests or replies to which the step's fault can apply.
+    Candidates,
 }
 
 /// The time in which each request that matches gets an error.
@@ -82,6 +93,11 @@ const fn blocks_link(loss: ReplyLoss) -> bool {
 }
 
 impl WaitingStep {
+    fn watches(&self, [server, caller]: [NodeId; 2], is_for_node: bool) -> bool {
+        self.link[0].is_none_or(|own| own == server)
+            && self.link[1].map_or(is_for_node, |own| own == caller)
+    }
+
     /// Records a kind of request that the step has let pass. If the kind is new, returns the step's note, which lists
     /// the kinds so that a typo shows.
     fn add_other_kind(&mut self, kind: &str) -> Option<String> {
@@ -162,6 +178,7 @@ impl<N: Node> Simulator<'_, N> {
             what: what.clone(),
             other_kinds: Vec::new(),
             is_note_full: false,
+            note_subject: NoteSubject::Nothing,
             outage: None,
         });
         Ok(server.map_or(FaultStart::LaterAnywhere, FaultStart::Later))
@@ -207,10 +224,11 @@ impl<N: Node> Simulator<'_, N> {
         let (mut due, now) = (None, self.now);
         self.transport.replies.waiting.retain(|it| it.outage.is_none_or(|it| now < it.until));
         for (index, waiting) in self.transport.replies.waiting.iter_mut().enumerate() {
-            if is_selected(&waiting.what, waiting.step)
-                && waiting.link[0].is_none_or(|server| server == link[0])
-                && waiting.link[1].map_or(is_for_node, |caller| caller == link[1])
-            {
+            if is_selected(&waiting.what, waiting.step) && waiting.watches(link, is_for_node) {
+                let subject = std::mem::replace(&mut waiting.note_subject, NoteSubject::Candidates);
+                if subject == NoteSubject::UnsuitableRequest {
+                    self.plan.record(waiting.step).note = Some(NOTE_NOT_TRIGGERED.to_owned());
+                }
                 if waiting.what.request.is_none() || waiting.what.request == request {
                     waiting.what.nth = waiting.what.nth.saturating_sub(1);
                     due = due.or((waiting.what.nth == 0).then_some(index));
@@ -234,6 +252,31 @@ impl<N: Node> Simulator<'_, N> {
             self.transport.replies.waiting.remove(due?);
         }
         Some(hit)
+    }
+
+    /// Explains why steps wait in vain, if a request can get only other errors than theirs, as in another protocol.
+    pub(super) fn note_impossible_error(
+        &mut self,
+        link: [NodeId; 2],
+        request: &str,
+        errors: &[ServerError],
+    ) {
+        let is_for_node = !self.is_operator(link[1]);
+        for waiting in &mut self.transport.replies.waiting {
+            if let Some(error) = waiting.what.loss.error()
+                && waiting.note_subject == NoteSubject::Nothing
+                && waiting.watches(link, is_for_node)
+                && !errors.is_empty()
+                && !errors.contains(&error)
+            {
+                waiting.note_subject = NoteSubject::UnsuitableRequest;
+                let possible = Vec::from_iter(errors.iter().map(|it| it.word())).join(", ");
+                self.plan.record(waiting.step).note = Some(format!(
+                    "no request could get {}; for example, `{request}` can get only {possible}",
+                    error.word()
+                ));
+            }
+        }
     }
 
     /// Like [`Self::take_due_step`], for the first segment of a reply.

@@ -4,9 +4,10 @@
 use super::whole_systems::{Target, actions};
 use std::process::Command;
 
-const FILES: [(&str, &str); 6] = [
+const FILES: [(&str, &str); 7] = [
     ("ask.sh", include_str!("bad_replies/ask.sh")),
     ("bank.py", include_str!("bad_replies/bank.py")),
+    ("front.py", include_str!("bad_replies/front.py")),
     ("schema.sql", include_str!("bad_replies/schema.sql")),
     ("shop.js", include_str!("bad_replies/shop.js")),
     ("shop.py", include_str!("bad_replies/shop.py")),
@@ -18,7 +19,7 @@ fn with_store(keys: &str, protocol: &str, roles: &str) -> Target {
     let stores = include_str!("bad_replies/stores.toml");
     let (_, rest) = stores.split_once(&format!("[{protocol}]\n")).expect("it has a section");
     let store = rest.split("\n\n").next().unwrap_or_default();
-    let keys = format!("version = 6\ntests = 'tests'\n{keys}\n[roles.store]\n{store}\n{roles}");
+    let keys = format!("version = 6\n{keys}\n[roles.store]\n{store}\n{roles}");
     let target = Target::new(&keys, &[]);
     FILES.iter().for_each(|(name, content)| target.write(name, content));
     target
@@ -27,7 +28,7 @@ fn with_store(keys: &str, protocol: &str, roles: &str) -> Target {
 /// `start` has the keys that start the shop.
 fn shop(survives: &str, protocol: &str, start: &str) -> Target {
     let role = format!("[roles.shop]\nport = 80\nafter = 'store'\n{start}");
-    let target = with_store(&format!("survives = '{survives}'"), protocol, &role);
+    let target = with_store(&format!("tests = 'tests'\nsurvives = '{survives}'"), protocol, &role);
     target.write_program("tests/parallel_driver_order", include_str!("bad_replies/order.sh"));
     target.write_program("tests/finally_check", include_str!("bad_replies/check.sh"));
     target
@@ -46,10 +47,19 @@ fn node_shop(protocol: &str) -> Target {
     shop("bad-replies", protocol, &format!("{start}\nenv.NODE_PATH = '{}'", modules.trim()))
 }
 
+/// A service in front of Redis, with a built-in client.
+fn front(arguments: &str) -> Target {
+    let role = format!(
+        "[roles.front]\nport = 80\nafter = 'store'\nclient = 'http /{{key}}'
+        start = '/usr/bin/python3 -S {{here}}/front.py {arguments}'"
+    );
+    with_store("promise = 'linearizable'\nsurvives = 'bad-replies'", "redis", &role)
+}
+
 /// Runs a part of `wire.py` against the store. Each step is an ordinal and a fault, and must take effect.
 fn assert_bytes(protocol: &str, part: &str, steps: &[(&str, &str)]) {
-    let keys = "survives = 'bad-replies crashes'\nsettle = '300s'
-        expected-errors = ['RPUSH', 'gRPC /Bank/Fail']";
+    let keys = "tests = 'tests'\nsurvives = 'bad-replies crashes'\nsettle = '300s'
+        expected-errors = ['RPUSH', 'EVALSHA', 'FCALL', 'gRPC /Bank/Fail']";
     let target = with_store(keys, protocol, "");
     let test = format!("#!/bin/sh\nexec /usr/bin/python3 \"${{0%/*}}/../wire.py\" {part}\n");
     target.write_program("tests/serial_driver_wire", &test);
@@ -130,6 +140,65 @@ fn refusals_of_redis_equal_real_ones_in_pipelines_and_transactions() {
         ("5th", "refuse with LOADING on RPUSH"),
     ];
     assert_bytes("redis", "redis", &steps);
+}
+
+#[test]
+#[ignore = "needs /usr/bin/python3 and redis-server"]
+fn refusals_of_scripts_equal_real_ones_and_leave_the_scripts_loaded() {
+    let steps = [
+        ("1st", "refuse with OOM on EVAL"),
+        ("1st", "refuse with OOM on EVALSHA"),
+        ("1st", "refuse with OOM on FCALL"),
+        ("2nd", "refuse with READONLY on EVAL"),
+        ("2nd", "refuse with READONLY on EVALSHA"),
+        ("2nd", "refuse with READONLY on FCALL"),
+    ];
+    assert_bytes("redis", "scripts", &steps);
+}
+
+#[test]
+#[ignore = "needs /usr/bin/python3 and redis-server"]
+fn soak_a_search_finds_the_ignored_refusal_of_a_script() {
+    for error in ["OOM", "READONLY"] {
+        let steps = actions(&front(&format!("script {error}")).check("--cases 40", 1, "FAILED"));
+        let fault = format!("refuse with {error}");
+        assert!(steps.iter().any(|step| step.contains(&fault)), "{steps:?}");
+    }
+    front("script").check("--cases 40", 0, "passed");
+}
+
+#[test]
+#[ignore = "needs /usr/bin/python3 and redis-server"]
+fn a_report_shows_a_refused_pipeline_and_the_answer_to_a_client() {
+    let steps = "nodes 2 quiet version 7 survives bad-replies
+        @0ms intercept the 1st reply of store to front and refuse with OOM
+        @+1ms c0 -> front put k1 1\n@+100ms c1 -> front get k1";
+    let finding = "The same happened to 1 later request of its pipeline. \
+        Then front responded `ok` to `put k1 1`.";
+    let report = front("pipeline OOM").replay(steps, 1, finding);
+    assert_eq!(report.matches("[injected] OOM").count(), 2, "{report}");
+}
+
+#[test]
+#[ignore = "needs /usr/bin/python3 and redis-server"]
+fn a_step_says_why_its_error_did_not_apply() {
+    let target = front("script");
+    for (nth, error, reason) in [
+        (
+            "1st",
+            "503",
+            "no request could get 503; for example, `EVAL` can get only LOADING, READONLY",
+        ),
+        ("1st", "READONLY", "the script wrote nothing"),
+        ("99th", "OOM", "its trigger did not occur"),
+    ] {
+        let steps = format!(
+            "nodes 2 quiet version 7 survives bad-replies
+            @0ms intercept the {nth} reply of store to front and refuse with {error}
+            @+1ms c0 -> front get k1\n@+100ms c0 -> front put k1 1"
+        );
+        target.replay(&steps, 3, reason);
+    }
 }
 
 #[test]

@@ -127,14 +127,14 @@ impl Conversation {
         self.out.requests.pop_front_if(|request| request.range.start < position)
     }
 
-    /// Plans the error of the request that was taken last. `earlier` is the number of unanswered ones before it.
+    /// Plans the error of the request that was taken last.
     pub(super) fn plan_error(
         &mut self,
         request: &Request,
         error: ServerError,
-        earlier: usize,
     ) -> Option<ErrorPlan> {
         let State::Decoded(decoder) = &mut self.state else { return None };
+        let earlier = request.exchange.saturating_sub(self.out.last[1] + 1) as usize;
         let plan = request.plan(error, (earlier, self.out.requests.iter()), &mut **decoder);
         let end = plan.replacements.last().map_or(0, |last| last.range.end);
         self.out.requests.retain(|later| later.range.start >= end);

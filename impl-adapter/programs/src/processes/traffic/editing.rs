@@ -92,7 +92,7 @@ impl Traffic {
             };
             let earlier = connection.pending.range(..request.exchange).count();
             if let Some((step, error)) = choose(kind, &request.possible_errors(earlier)) {
-                let plan = connection.conversation.plan_error(&request, error, earlier)?;
+                let plan = connection.conversation.plan_error(&request, error)?;
                 connection.relay_from(Side::Client, packet)?.begin_error(step, plan);
                 connection.editing.exchanges.insert(step, Some(request.exchange));
             }
@@ -133,6 +133,7 @@ impl Traffic {
             relay.note_exit();
         }
         let relayed = relay.pass(side, packet);
+        let refused = std::mem::take(&mut relay.refused);
         for (step, outcome) in &relayed.outcomes {
             let (Some(exchange), Ok(fault)) = (editing.exchanges.remove(step), outcome) else {
                 continue;
@@ -140,7 +141,14 @@ impl Traffic {
             if let ReplyFault::Refused | ReplyFault::Replaced(_) = fault {
                 self.counts.dependencies.entry([client, *server]).or_default().has_failed = true;
             }
-            delivery.iter().for_each(|it| it.set_fault(exchange, fault, &mut self.calls));
+            if refused.is_empty() || *fault != ReplyFault::Refused {
+                delivery.iter().for_each(|it| it.set_fault(exchange, fault, &mut self.calls));
+            }
+        }
+        if let Some(delivery) = delivery {
+            for exchange in refused {
+                delivery.set_fault(Some(exchange), &ReplyFault::Refused, &mut self.calls);
+            }
         }
         relayed
     }

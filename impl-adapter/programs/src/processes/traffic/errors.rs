@@ -9,9 +9,12 @@ mod mysql;
 mod postgres;
 mod redis;
 
+pub(super) use redis::may_need_memory;
+
 use super::message::Decoder;
 use super::request::{
-    Form, HttpRequest, Isolation, MySqlRequest, PostgresRequest, REST, Request, Statement,
+    Form, HttpRequest, Isolation, MySqlRequest, PostgresRequest, REST, RedisRequest, Request,
+    Statement,
 };
 use bytes::Bytes;
 use schism_core::fault::ServerError;
@@ -59,6 +62,10 @@ pub(super) struct Rewritten {
     pub bytes: Vec<u8>,
     /// It is set together with the bytes of the error.
     pub answer: Option<ReplyFault>,
+    /// The exchanges that have got the error, if these can be others than that of the step.
+    pub refused: Vec<u64>,
+    /// Why there was no error, if the server has responded as usual.
+    pub reason: Option<&'static str>,
     /// Whether all further bytes pass unchanged, and whether the connection ends instead.
     pub is_done: bool,
     pub closes: bool,
@@ -83,7 +90,7 @@ impl Request {
             Form::Grpc => vec![Unavailable, DeadlineExceeded],
             Form::Postgres(request) => postgres::possible_errors(*request),
             Form::MySql(request) => mysql::possible_errors(*request),
-            Form::Redis(command, is_queued) => redis::possible_errors(command, *is_queued),
+            Form::Redis(request) => redis::possible_errors(request),
         }
     }
 
@@ -101,7 +108,10 @@ impl Request {
             Form::Grpc => grpc::plan(self.exchange, error, decoder.take_header_table()),
             Form::Postgres(request) => postgres::plan(*request, range, error, earlier),
             Form::MySql(request) => mysql::plan(*request, range, error),
-            Form::Redis(..) => redis::plan(std::iter::once(self).chain(later), error),
+            Form::Redis(_) => {
+                let pipeline = std::iter::once(self).chain(later);
+                redis::plan(pipeline, error, self.exchange - earlier as u64)
+            }
         }
     }
 }

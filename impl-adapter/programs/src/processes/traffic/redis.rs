@@ -1,8 +1,9 @@
 //! Decodes the protocol of Redis: RESP2, RESP3 and inline commands.
 
+use super::errors::may_need_memory;
 use super::message::{CONTENT_MAX, Decoder, Messages, Obstacle, Part, Side};
 use super::message::{masked_if, name_or_wildcard, text_or_size};
-use super::request::Form;
+use super::request::{Form, RedisRequest, Script};
 use bytes::{Buf, Bytes};
 use resp_rs::ParseError;
 use resp_rs::resp3::{Frame, parse_frame};
@@ -100,6 +101,18 @@ fn classify_response(frame: &Frame) -> Part {
     }
 }
 
+/// Describes an array of words that begins at this position, if it calls a script that may write.
+fn find_script(command: &str, words: &[Frame], position: u64) -> Option<Script> {
+    let may_need_memory = match command {
+        "EVAL" => words.get(1)?.as_bytes().is_some_and(|source| may_need_memory(source)),
+        "EVALSHA" | "FCALL" => true,
+        _ => return None,
+    };
+    let start = position + format!("*{}\r\n", words.len()).len() as u64;
+    let size = format!("${}\r\n{command}\r\n", command.len()).len() as u64;
+    Some(Script { command: start..start + size, may_need_memory })
+}
+
 impl Redis {
     fn read_frame(&self, side: Side, input: &mut Bytes) -> Result<Option<Frame>, Obstacle> {
         if side == Side::Client && input[0] != b'*' {
@@ -155,7 +168,7 @@ impl Decoder for Redis {
         input: &mut Bytes,
         out: &mut Messages,
     ) -> Result<(), Obstacle> {
-        let before = input.len();
+        let (before, is_inline) = (input.len(), input[0] != b'*');
         let Some(frame) = self.read_frame(side, input)? else { return Ok(()) };
         let part = match &frame {
             _ if side == Side::Client => {
@@ -172,11 +185,11 @@ impl Decoder for Redis {
         let is_exec = matches!(&part, Part::Request { kind } if kind == "EXEC");
         if let Part::Request { kind } = &part {
             let range = out.position..out.position + (before - input.len()) as u64;
-            out.add_request(
-                out.last[0] + 1,
-                range,
-                Form::Redis(kind.clone(), self.is_in_transaction),
-            );
+            let is_queued = self.is_in_transaction;
+            let words = frame.as_array().filter(|_| !is_queued && !is_inline);
+            let script = words.and_then(|words| find_script(kind, words, out.position));
+            let request = RedisRequest { command: kind.clone(), is_queued, script };
+            out.add_request(out.last[0] + 1, range, Form::Redis(request));
             self.is_in_transaction = kind == "MULTI"
                 || (self.is_in_transaction && !["EXEC", "DISCARD", "RESET"].contains(&&**kind));
         }

@@ -36,6 +36,8 @@ pub(super) struct Relay {
     holder: Option<(usize, bool)>,
     /// Set if the client gets nothing from this position on, not even a reset.
     abandoned_at: Option<u64>,
+    /// Collects [`Rewritten::refused`] for the record.
+    pub refused: Vec<u64>,
 }
 
 struct Stage {
@@ -71,7 +73,9 @@ impl Stage {
         match &self.out.answer {
             Some(fault) if !had_answered => outcomes.push((self.step, Ok(fault.clone()))),
             None if self.out.is_done => {
-                outcomes.push((self.step, Err("the server failed before the error was due")));
+                let reason =
+                    self.out.reason.unwrap_or("the server failed before the error was due");
+                outcomes.push((self.step, Err(reason)));
             }
             _ => {}
         }
@@ -98,6 +102,7 @@ impl Relay {
             division: None,
             holder: None,
             abandoned_at: None,
+            refused: Vec::new(),
         })
     }
 
@@ -328,6 +333,7 @@ impl Relay {
                 edited.extend(stage.feed(None, outcomes));
             }
             closes |= stage.out.closes;
+            self.refused.append(&mut stage.out.refused);
         }
         self.stages.retain(|stage| !stage.out.is_done);
         let stream = &mut self.streams[Server as usize];

@@ -22,8 +22,7 @@ pub(super) enum Form {
     Grpc,
     Postgres(PostgresRequest),
     MySql(MySqlRequest),
-    /// Holds the command, and whether it is queued after `MULTI`.
-    Redis(String, bool),
+    Redis(RedisRequest),
 }
 
 #[derive(Clone, Copy)]
@@ -51,6 +50,24 @@ pub(super) struct MySqlRequest {
     pub is_prepared: bool,
     /// Whether each query begins with its attributes.
     pub has_attributes: bool,
+}
+
+#[derive(Clone)]
+pub(super) struct RedisRequest {
+    pub command: String,
+    /// Whether it follows `MULTI`.
+    pub is_queued: bool,
+    /// Set for a script that runs at once, and may write.
+    pub script: Option<Script>,
+}
+
+/// A call of `EVAL`, `EVALSHA` or `FCALL`.
+#[derive(Clone)]
+pub(super) struct Script {
+    /// The positions of the bulk string with the command.
+    pub command: Range<u64>,
+    /// `false` if its source shows that it runs without free memory.
+    pub may_need_memory: bool,
 }
 
 /// The conflicts that a statement of SQL can have.

@@ -101,7 +101,7 @@ impl Sequence {
         unfinished.truncate(UNFINISHED_MAX);
         let mut selection = Selection::new(calls, output, blames_test);
         selection.add_unfinished(calls, unfinished.iter().map(|it| it.index));
-        let bad_replies = find_bad_replies(calls);
+        let bad_replies = find_bad_replies(calls, &context.trace.history.operations);
         selection.calls.extend(bad_replies.iter().flat_map(BadReply::calls));
         // A repetition that precedes all faults also occurs without them.
         let has_faults = context.counterexample.schedule.fault_count() > 0;

@@ -3,6 +3,7 @@
 It speaks each protocol itself, to see the bytes. The steps of its test are written for these requests, in this order.
 """
 
+import hashlib
 import re
 import socket
 import struct
@@ -109,6 +110,34 @@ def redis() -> None:
         real = run(client)
         admin.ask(end, 6)
         same(injected, [*real, state(client)])
+
+
+def command(*words: str) -> bytes:
+    return (f"*{len(words)}\r\n" + "".join(f"${len(word)}\r\n{word}\r\n" for word in words)).encode()
+
+
+def redis_scripts() -> None:
+    write, read = "redis.call('get', 'a')\nreturn redis.call('incr', 'a')", "return redis.call('get', 'a')"
+    by_digest = command("evalsha", hashlib.sha1(write.encode()).hexdigest(), "0")
+    others = ["#!lua\nreturn 1", "#!lua flags=no-writes\nreturn 1", "return redis.pcall('set', 'a', 7)"]
+    # These two run without free memory.
+    others += ["return redis.call('del', 'b')", "#!lua flags=allow-oom\nreturn redis.call('incr', 'c')"]
+    requests = [
+        b"GET a\r\n" + command("EVAL", write, "0") + command("EVAL", read, "0") + b"SET b 2\r\n" + by_digest,
+        by_digest + command("EVALSHA", "0" * 40, "0"),
+        command("FCALL", "f", "0") + b"".join(command("EVAL", script, "0") for script in others) + by_digest,
+        b"MGET a b c\r\n",
+    ]
+    client, admin = Connection(6379), Connection(6379)
+    admin.ask(command("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() return 1 end)"))
+
+    def run(state: bytes) -> list[bytes]:
+        admin.ask(b"CONFIG SET maxmemory 0\r\nSCRIPT FLUSH\r\nMSET a 1 b 1 c 1\r\n" + state)
+        return [client.ask(request) for request in requests]
+
+    injected = [run(b""), run(b"")]
+    same(injected[0], run(b"CONFIG SET maxmemory 1\r\n"))
+    same(injected[1], run(b"REPLICAOF 127.0.0.1 1\r\n"))
 
 
 def message(tag: bytes, body: bytes) -> bytes:
@@ -235,6 +264,12 @@ def grpc_errors() -> None:
     same(call("Read", b""), b"a\nUNAVAILABLE\nDEADLINE_EXCEEDED\n")
 
 
-{"errors": http_errors, "parts": http_parts, "redis": redis, "postgres": postgres, "mysql": mysql, "grpc": grpc_errors}[
-    sys.argv[1]
-]()
+{
+    "errors": http_errors,
+    "parts": http_parts,
+    "redis": redis,
+    "scripts": redis_scripts,
+    "postgres": postgres,
+    "mysql": mysql,
+    "grpc": grpc_errors,
+}[sys.argv[1]]()

@@ -1,16 +1,25 @@
 //! The refusals of Redis. The server gets an unknown command instead, which also makes it abort a `MULTI`.
 //!
+//! Redis refuses a script only if it writes. So the server gets the read-only form of its command, such as `EVAL_RO`,
+//! which loads the script, and fails at the same line as on a replica.
+//!
 //! The lists have the commands of Redis 7.0 without subcommands, by the flags that `COMMAND` reports.
 
-use super::{Answer, ErrorPlan, Form, Replacement, Request, Rewriter, Rewritten};
+use super::{Answer, ErrorPlan, Form, RedisRequest, Replacement, Request, Rewriter, Rewritten};
 use bytes::Bytes;
 use resp_rs::ParseError;
-use resp_rs::resp3::parse_frame;
+use resp_rs::resp3::{Frame, parse_frame};
 use schism_core::fault::ServerError::{self, Loading, OutOfMemory, ReadOnly};
 use schism_recording::traffic::ReplyFault;
+use std::collections::VecDeque;
 
-/// The server quotes this command in its error.
-const MARK: &str = "refused-by-schism";
+const UNKNOWN_COMMAND: &str = "refused-by-schism";
+/// The error of a read-only script at its first write. The digest of the script and the line follow, unless the script
+/// has returned the error itself.
+const WRITE_ERROR: &[u8] = b"-ERR Write commands are not allowed from read-only scripts.";
+/// The starts of the errors for a script whose flags declare writes, and for a command that the server lacks.
+const EARLY_ERRORS: [&[u8]; 2] =
+    [b"-ERR Can not execute a script with write flag", b"-ERR unknown command"];
 
 /// These have the flags `write` and `denyoom`.
 const GROWING: &str = "\
@@ -36,53 +45,97 @@ const NEEDING_DATA: &str = "\
     ZRANDMEMBER ZRANGE ZRANGEBYLEX ZRANGEBYSCORE ZRANK ZREVRANGE ZREVRANGEBYLEX ZREVRANGEBYSCORE \
     ZREVRANK ZSCAN ZSCORE ZUNION";
 
-pub(super) fn possible_errors(command: &str, is_queued: bool) -> Vec<ServerError> {
-    let is_in = |list: &str| list.split(' ').any(|it| it == command);
-    let is_write = is_in(GROWING) || is_in(WRITING);
+/// Whether Redis may refuse the script with this source for lack of memory.
+pub(in crate::processes::traffic) fn may_need_memory(source: &[u8]) -> bool {
+    let source = String::from_utf8_lossy(source);
+    if let Some(flags) = source.lines().next().filter(|line| line.starts_with("#!")) {
+        return !flags.contains("allow-oom");
+    }
+    let mut literals =
+        source.split(['\'', '"']).filter(|it| it.bytes().all(|it| it.is_ascii_alphabetic()));
+    literals.any(|literal| GROWING.split(' ').any(|it| it.eq_ignore_ascii_case(literal)))
+}
+
+pub(super) fn possible_errors(request: &RedisRequest) -> Vec<ServerError> {
+    let is_in = |list: &str| list.split(' ').any(|it| it == request.command);
+    let is_write = is_in(GROWING) || is_in(WRITING) || request.script.is_some();
     let needs_data = is_write || is_in(NEEDING_DATA);
     // The queue of a transaction needs memory itself.
-    let needs_memory = is_in(GROWING) || (is_queued && needs_data);
+    let needs_memory = is_in(GROWING)
+        || (request.is_queued && needs_data)
+        || request.script.as_ref().is_some_and(|script| script.may_need_memory);
     let all = [(OutOfMemory, needs_memory), (Loading, needs_data), (ReadOnly, is_write)];
     all.into_iter().filter_map(|(error, is_possible)| is_possible.then_some(error)).collect()
 }
 
-/// The server handles a pipeline at once, so all of its later commands meet the same state.
+/// The change that makes a request fail, if it can get this error.
+fn replace(request: &Request, error: ServerError) -> Option<Replacement> {
+    let Form::Redis(own) = &request.form else { return None };
+    let bulk_string = |text: &str| format!("${}\r\n{text}\r\n", text.len());
+    let (range, text) = match &own.script {
+        _ if !possible_errors(own).contains(&error) => return None,
+        Some(script) if error != Loading => {
+            (&script.command, bulk_string(&format!("{}_RO", own.command)))
+        }
+        _ => (&request.range, format!("*1\r\n{}", bulk_string(UNKNOWN_COMMAND))),
+    };
+    Some(Replacement { range: range.clone(), bytes: text.into_bytes() })
+}
+
+/// The server handles a pipeline at once, so all of its later commands meet the same state. `next` is the exchange of
+/// the server's next response.
 pub(super) fn plan<'a>(
     pipeline: impl Iterator<Item = &'a Request>,
     error: ServerError,
+    next: u64,
 ) -> ErrorPlan {
-    let is_refused = |request: &&Request| matches!(&request.form, Form::Redis(command, is_queued) if possible_errors(command, *is_queued).contains(&error));
-    let substitute = format!("*1\r\n${}\r\n{MARK}\r\n", MARK.len()).into_bytes();
-    let replace = |it: &Request| Replacement { range: it.range.clone(), bytes: substitute.clone() };
-    let replacements = Vec::from_iter(pipeline.filter(is_refused).map(replace));
-    let response = match error {
-        Loading => "-LOADING Redis is loading the dataset in memory\r\n",
-        ReadOnly => "-READONLY You can't write against a read only replica.\r\n",
-        _ => "-OOM command not allowed when used memory > 'maxmemory'.\r\n",
+    let (replaced, replacements) =
+        pipeline.filter_map(|it| Some((it.exchange, replace(it, error)?))).unzip();
+    let message = match error {
+        Loading => "-LOADING Redis is loading the dataset in memory",
+        ReadOnly => "-READONLY You can't write against a read only replica.",
+        _ => "-OOM command not allowed when used memory > 'maxmemory'.",
     };
-    let refusal = Refusal { response, left: replacements.len() };
+    let refusal = Refusal { message, next, replaced };
     ErrorPlan { replacements, answer: Answer::Rewritten(Box::new(refusal)) }
 }
 
 struct Refusal {
-    response: &'static str,
-    /// The number of errors that are still to come.
-    left: usize,
+    message: &'static str,
+    /// The exchange of the next response.
+    next: u64,
+    /// The exchanges of the replaced requests that have no response yet.
+    replaced: VecDeque<u64>,
+}
+
+/// The bytes that follow the injected message, if a response is the error that a replacement has caused.
+fn end_of_error(response: &[u8]) -> Option<&[u8]> {
+    let is_early = EARLY_ERRORS.iter().any(|start| response.starts_with(start));
+    if is_early { Some(b"\r\n") } else { response.strip_prefix(WRITE_ERROR) }
 }
 
 impl Rewriter for Refusal {
     fn rewrite(&mut self, input: &mut Bytes, out: &mut Rewritten) {
-        let frame = match parse_frame(input.clone()) {
-            Ok((_, rest)) => input.split_to(input.len() - rest.len()),
+        let (frame, bytes) = match parse_frame(input.clone()) {
+            Ok((frame, rest)) => (frame, input.split_to(input.len() - rest.len())),
             Err(error) => return out.is_done = !matches!(error, ParseError::Incomplete),
         };
-        if frame[0] == b'-' && frame.windows(MARK.len()).any(|it| it == MARK.as_bytes()) {
-            out.bytes.extend(self.response.as_bytes());
-            out.answer = Some(ReplyFault::Refused);
-            self.left -= 1;
-        } else {
-            out.bytes.extend_from_slice(&frame);
+        if matches!(frame, Frame::Push(_) | Frame::Attribute(_)) {
+            return out.bytes.extend_from_slice(&bytes);
         }
-        out.is_done = self.left == 0;
+        let exchange = self.replaced.pop_front_if(|exchange| *exchange == self.next);
+        self.next += 1;
+        match exchange.zip(end_of_error(&bytes)) {
+            Some((exchange, end)) => {
+                out.bytes.extend([self.message.as_bytes(), end].concat());
+                out.answer = Some(ReplyFault::Refused);
+                out.refused.push(exchange);
+            }
+            None => out.bytes.extend_from_slice(&bytes),
+        }
+        if self.replaced.is_empty() {
+            out.is_done = true;
+            out.reason = Some("the script wrote nothing, was not loaded, or caught the error");
+        }
     }
 }
