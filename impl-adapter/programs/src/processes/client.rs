@@ -30,6 +30,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt};
@@ -77,6 +78,8 @@ struct Shared {
     acknowledgements: Mutex<BTreeMap<String, serde_json::Value>>,
     /// Describes an unreadable answer to a write that is not in the history.
     unrecorded_problem: Mutex<Option<String>>,
+    /// Counts the calls of [`Clients::note_replaced_reply`].
+    replaced_replies: AtomicU64,
     /// The files for the assertions of client commands, in real time.
     assertions: OnceLock<AssertionFiles>,
     /// Set once the stream of NATS exists.
@@ -359,6 +362,7 @@ impl Clients {
             command_start: OnceLock::new(),
             acknowledgements: Mutex::default(),
             unrecorded_problem: Mutex::default(),
+            replaced_replies: AtomicU64::new(0),
             assertions: OnceLock::new(),
             stream: OnceCell::new(),
             consumers: consumer::Consumers::default(),
@@ -369,6 +373,13 @@ impl Clients {
     /// Lets client commands write their assertions to these files.
     pub(super) fn record_assertions(&self, files: AssertionFiles) {
         self.0.assertions.get_or_init(|| files);
+    }
+
+    /// Notes that an injected error has replaced the reply to a request that the server has carried out. The refusals
+    /// and redirects of the target file then apply to no open request, because a client command can share its
+    /// connections between operations.
+    pub(super) fn note_replaced_reply(&self) {
+        self.0.replaced_replies.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Lets the simulated kernel start each client command as far as it can share that with later starts.
@@ -492,6 +503,7 @@ impl Clients {
         op: &ClientOp,
         deadline: Instant,
     ) -> Result<ClientRet> {
+        let replaced_before = self.0.replaced_replies.load(Ordering::Relaxed);
         let work = async {
             if kept.is_none() {
                 *kept =
@@ -517,6 +529,9 @@ impl Clients {
         {
             *kept = None;
         }
+        if self.0.replaced_replies.load(Ordering::Relaxed) != replaced_before {
+            return result;
+        }
         result.map_err(|error| self.apply_own_errors(error))
     }
 
@@ -525,10 +540,6 @@ impl Clients {
         let (RequestError::Unknown(text) | RequestError::Refused(text)) = &error else {
             return error;
         };
-        // An injected error may replace the response to a write that has taken effect.
-        if text.contains(super::traffic::INJECTED_BODY.trim_end()) {
-            return error;
-        }
         let own = &self.0.system.clients.own_errors;
         match own.redirect_target(text).and_then(|name| self.address_of(name)) {
             Some(address) => {

@@ -57,6 +57,8 @@ pub(in crate::processes) enum ToOperator {
     Judged {
         is_rejected: bool,
     },
+    /// A step has replaced a server's reply to a client by an error. This message precedes that error.
+    ReplyReplaced,
 }
 
 /// A message that the operator handles in order.

@@ -39,8 +39,6 @@ use schism_recording::traffic::{CLIENTS, Call, LOGIN, TrafficRecord};
 use schism_simulator::{Passage, PassageStage};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// The body of an injected error of HTTP. A caller that logs its errors then shows where they come from.
-pub(super) const INJECTED_BODY: &str = "(from Schism)\n";
 /// This number of closed connections is kept, since their last packets may still be on their way.
 const CLOSED_MAX: usize = 512;
 /// Maximum number of outside hosts that a run names.
@@ -100,6 +98,8 @@ pub(super) struct Traffic {
     outside_hosts: BTreeSet<String>,
     counts: Counts,
     calls: Calls,
+    /// Whether an error has replaced a reply to a `client`, and the operator has not learned that yet.
+    pub has_replaced_reply: bool,
 }
 
 impl Connection {

@@ -363,14 +363,26 @@ fn soak_each_status_of_grpc_exposes_its_bug() {
 #[test]
 #[ignore = "needs /usr/bin/python3"]
 fn an_injected_error_is_not_taken_for_a_refusal_of_the_server() {
-    let keys = "version = 6\npromise = 'linearizable'\nsurvives = 'bad-replies'\nclient-refusals = ['^500']\n\
-        [roles.store]\nport = 80\nstart = '/usr/bin/python3 -S {here}/store.py {dir}'\nclient = 'http /{key}'";
-    let target = Target::new(keys, &[]);
-    target.write("store.py", include_str!("failing_calls.py"));
-    let steps = "@0ms intercept the 1st reply of store to clients and fail with 500; \
-        @+0ms c0 -> store put k1 1; @+100ms c1 -> store get k1";
-    target.write("steps", &format!("nodes 1 quiet survives bad-replies; {steps}"));
-    target.expect("replay steps --target my.toml", 0, "3 of its 3 steps took effect");
-    target.write("steps", &format!("nodes 1 quiet survives crashes; {steps}"));
-    target.expect("replay steps --target my.toml", 3, "the fault model does not name bad-replies");
+    // The store keeps the value 77, although it refuses it.
+    let store = include_str!("failing_calls.py")
+        .replace("return \"200 OK\"", "return '500 Failed' if value == '77' else '200 OK'");
+    for client in ["http /{key}", "/usr/bin/python3 -S {here}/client.py"] {
+        let keys = format!(
+            "version = 6\npromise = 'linearizable'\nsurvives = 'bad-replies'\nclient-refusals = ['500']
+            [roles.store]\nport = 80\nstart = '/usr/bin/python3 -S {{here}}/store.py {{dir}}'\nclient = '{client}'"
+        );
+        let target = Target::new(&keys, &[]);
+        target.write("store.py", &store);
+        target.write("client.py", include_str!("bad_replies/client.py"));
+        let replay = |survives: &str, later: &str, code, expected| {
+            let steps = "@0ms intercept the 1st reply of store to clients and fail with 500; \
+                @+0ms c0 -> store put k1 1; @+500ms c1 -> store get k1";
+            target.write("steps", &format!("nodes 1 quiet survives {survives}; {steps}{later}"));
+            target.expect("replay steps --target my.toml", code, expected);
+        };
+        replay("bad-replies", "", 0, "3 of its 3 steps took effect");
+        let own_refusal = "; @+500ms c1 -> store put k1 77; @+500ms c1 -> store get k1";
+        replay("bad-replies", own_refusal, 1, "put k1 77");
+        replay("crashes", "", 3, "the fault model does not name bad-replies");
+    }
 }

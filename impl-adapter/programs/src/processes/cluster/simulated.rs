@@ -289,6 +289,7 @@ impl SimulatedCluster {
         let (sender, commands) = (cluster.sender.clone(), cluster.hosts.commands.clone());
         let (answers, rejections) = mpsc::channel();
         cluster.hosts.rejections = Some(rejections);
+        let clients = cluster.clients.clone();
         std::thread::Builder::new().spawn(move || {
             loop {
                 match decode(&guest::receive()) {
@@ -296,6 +297,7 @@ impl SimulatedCluster {
                     ToOperator::Order(order) => _ = sender.send(ClusterEvent::Ordered(order)),
                     ToOperator::Ended(job, result) => commands.end(job, result),
                     ToOperator::Judged { is_rejected } => _ = answers.send(is_rejected),
+                    ToOperator::ReplyReplaced => clients.note_replaced_reply(),
                 }
             }
         })?;

@@ -123,7 +123,7 @@ impl Traffic {
         let side = if has_arrived { Side::Client } else { Side::Server };
         let found = packet.header.and_then(|header| self.find(link, header));
         let found = found.filter(|(_, sender)| *sender == side);
-        let Some((client, Connection { server, editing, delivery, .. })) =
+        let Some((client, Connection { server, test, editing, delivery, .. })) =
             found.and_then(|(id, _)| Some((id.0, self.connections.get_mut(&id)?)))
         else {
             return Relayed::new(vec![packet]);
@@ -141,6 +141,8 @@ impl Traffic {
             if let ReplyFault::Refused | ReplyFault::Replaced(_) = fault {
                 self.counts.dependencies.entry([client, *server]).or_default().has_failed = true;
             }
+            let is_of_client = client.0 > self.nodes && test.is_none();
+            self.has_replaced_reply |= is_of_client && matches!(fault, ReplyFault::Replaced(_));
             if refused.is_empty() || *fault != ReplyFault::Refused {
                 delivery.iter().for_each(|it| it.set_fault(exchange, fault, &mut self.calls));
             }

@@ -29,6 +29,7 @@ impl Operator<Server> for SystemHarness {
         self.report_slow_set_up(run);
         crate::slow_trials::poll_at(|| self.describe_stage(run));
         self.judge_defects(run);
+        self.announce_replaced_reply();
         self.deliver(run);
         self.watch_nodes(run);
         self.watch_facts(run);

@@ -1,13 +1,14 @@
 //! The part of the harness that passes the packets of a run to the decoder of its traffic, and to the steps that edit it.
 
 use super::SystemHarness;
+use crate::processes::operator_protocol::{ToOperator, encode};
 use crate::processes::simulated::server::{Message, Observations, Server};
 use crate::processes::system::Topology;
 use crate::processes::traffic::{Judging, Traffic};
 use schism::{NodeId, Schedule};
 use schism_core::fault::{Fault, TestKind};
 use schism_core::schedule::{Action, Step};
-use schism_linux_kernel::Packet;
+use schism_linux_kernel::{Input, Packet};
 use schism_recording::trace::Trace;
 use schism_simulator::{ChooseError, Passage, Relayed, ReplyEdit, ReplyEditor, TrafficObserver};
 use std::rc::Rc;
@@ -38,6 +39,14 @@ pub(super) fn fault_steps<Op>(schedule: &Schedule<Op>) -> Vec<usize> {
 }
 
 impl SystemHarness {
+    /// Sends [`ToOperator::ReplyReplaced`] if it is due.
+    pub(super) fn announce_replaced_reply(&self) {
+        if std::mem::take(&mut self.observations.traffic.borrow_mut().has_replaced_reply) {
+            let message = Input::Message(encode(&ToOperator::ReplyReplaced));
+            self.state.borrow_mut().operator.inputs.push(message);
+        }
+    }
+
     /// Adds the counts and the calls of an application to the record.
     pub(super) fn record_traffic(&self, trace: &mut Trace<Server>) {
         let (system, tests) = (&self.system.system, &self.state.borrow().tests);

@@ -1,12 +1,14 @@
 //! The errors of a gateway in front of a server of HTTP/1. A refused request never reaches the server.
 
 use super::{Answer, ErrorPlan, HttpRequest, OwnAnswer, REST, Replacement, Rewriter, Rewritten};
-use crate::processes::traffic::INJECTED_BODY as BODY;
 use crate::processes::traffic::http1::{ResponseHead, read_response_head};
 use bytes::{Buf, Bytes};
 use schism_core::fault::ServerError;
 use schism_recording::traffic::ReplyFault;
 use std::ops::Range;
+
+/// A caller that logs its errors shows with this body where they come from.
+const BODY: &str = "(from Schism)\n";
 
 /// The reason phrases are those of RFC 9110 and RFC 6585.
 fn response(error: ServerError, request: HttpRequest, closes: bool) -> Vec<u8> {
