@@ -4,7 +4,7 @@
 //! It replaces entries in the executable's global offset table, through which all such calls go. Defining functions
 //! with the same names would affect every program that links this crate, and conflict with a user's own definitions.
 //!
-//! It works on x86-64 Linux with glibc, unless a static link or a sanitizer takes the calls out of that table.
+//! It works on x86-64 and AArch64 Linux with glibc, unless a static link or a sanitizer takes the calls out of that table.
 
 /// The thing that a call asks for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -43,16 +43,28 @@ const ALL: [Resource; 5] = [
 ///
 /// Returns the resources whose calls cannot be reported on this platform, or in this build.
 pub fn install(observer: Observer) -> &'static [Resource] {
-    #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+    #[cfg(all(
+        target_os = "linux",
+        target_env = "gnu",
+        any(target_arch = "x86_64", target_arch = "aarch64")
+    ))]
     return linux::install(observer);
-    #[cfg(not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")))]
+    #[cfg(not(all(
+        target_os = "linux",
+        target_env = "gnu",
+        any(target_arch = "x86_64", target_arch = "aarch64")
+    )))]
     {
         let _ = observer;
         &ALL
     }
 }
 
-#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+#[cfg(all(
+    target_os = "linux",
+    target_env = "gnu",
+    any(target_arch = "x86_64", target_arch = "aarch64")
+))]
 mod linux {
     use super::{ALL, Observer, Resource};
     use libc::{Elf64_Phdr, Elf64_Sym, c_char, c_int, c_uint, c_void};
@@ -63,19 +75,19 @@ mod linux {
     use std::{mem, ptr, slice};
 
     const FRAMES_MAX: usize = 64;
-    const PAGE_BYTES: usize = 4_096;
     /// These directories hold no data of an application. Runtimes and allocators read their settings there.
     const SYSTEM_DIRECTORIES: [&[u8]; 3] = [b"/dev/", b"/proc/", b"/sys/"];
 
-    // From the System V ABI and its supplement for x86-64.
+    // From the System V ABI and its supplements for x86-64 and AArch64.
     const DT_PLTRELSZ: usize = 2;
     const DT_STRTAB: usize = 5;
     const DT_SYMTAB: usize = 6;
     const DT_RELA: usize = 7;
     const DT_RELASZ: usize = 8;
     const DT_JMPREL: usize = 23;
-    const R_X86_64_GLOB_DAT: u32 = 6;
-    const R_X86_64_JUMP_SLOT: u32 = 7;
+    /// The relocation types `GLOB_DAT` and `JUMP_SLOT`.
+    const IMPORT_KINDS: [u32; 2] =
+        if cfg!(target_arch = "aarch64") { [1_025, 1_026] } else { [6, 7] };
 
     /// An `Elf64_Rela` of a little-endian machine.
     #[repr(C)]
@@ -130,8 +142,8 @@ mod linux {
         original: &'static AtomicUsize,
     }
 
-    /// On x86-64, a hook gets the variadic `mode` of `open` in the register of an ordinary argument. All originals are
-    /// called as variadic functions, which only sets one more register.
+    /// On both architectures, Linux passes the variadic `mode` of `open` in the register of an ordinary argument. All
+    /// originals are called as variadic functions, which only sets one more register on x86-64.
     macro_rules! hook {
         ($name:literal, ($($argument:ident: $kind:ty),*), $resources:expr) => {{
             static ORIGINAL: AtomicUsize = AtomicUsize::new(0);
@@ -255,9 +267,7 @@ mod linux {
             };
             let tables = [(DT_RELA, DT_RELASZ), (DT_JMPREL, DT_PLTRELSZ)];
             let relocations = tables.into_iter().flat_map(|table| self.relocations(table));
-            let is_import =
-                |it: &&Relocation| [R_X86_64_GLOB_DAT, R_X86_64_JUMP_SLOT].contains(&it.kind);
-            for relocation in relocations.filter(is_import) {
+            for relocation in relocations.filter(|it| IMPORT_KINDS.contains(&it.kind)) {
                 // SAFETY: such a relocation has a symbol, whose name is in the string table.
                 let name = unsafe {
                     let symbol = &*(symbols as *const Elf64_Sym).add(relocation.symbol as usize);
@@ -275,7 +285,9 @@ mod linux {
 
         /// Does nothing if the system forbids it.
         fn write_entry(&self, entry: usize, function: usize) {
-            let page_of = |address: usize| address - address % PAGE_BYTES;
+            // SAFETY: this call takes no pointer. On AArch64, a page has 4, 16 or 64 KiB.
+            let page_bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as usize;
+            let page_of = |address: usize| address - address % page_bytes;
             let is_protected = self
                 .segment(libc::PT_GNU_RELRO)
                 .is_some_and(|range| (page_of(range.start)..page_of(range.end)).contains(&entry));
@@ -284,13 +296,13 @@ mod linux {
             // both have the same effect.
             unsafe {
                 if is_protected
-                    && libc::mprotect(page, PAGE_BYTES, libc::PROT_READ | libc::PROT_WRITE) != 0
+                    && libc::mprotect(page, page_bytes, libc::PROT_READ | libc::PROT_WRITE) != 0
                 {
                     return;
                 }
                 AtomicUsize::from_ptr(entry as *mut usize).store(function, Ordering::Release);
                 if is_protected {
-                    libc::mprotect(page, PAGE_BYTES, libc::PROT_READ);
+                    libc::mprotect(page, page_bytes, libc::PROT_READ);
                 }
             }
         }

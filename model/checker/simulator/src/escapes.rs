@@ -138,7 +138,7 @@ impl Use {
 fn describe_undetected(missed: &[Resource], unattributed: &[Resource]) -> Option<String> {
     let (resources, reason) = match missed {
         [] => (unattributed, "an executable with symbols"),
-        _ => (missed, "x86-64 Linux, a dynamically linked glibc, and no sanitizer"),
+        _ => (missed, "x86-64 or AArch64 Linux, a dynamically linked glibc, and no sanitizer"),
     };
     let actions = Vec::from_iter(resources.iter().filter_map(|it| Some(Use::of(*it)?.action)));
     (!actions.is_empty()).then(|| {
@@ -247,7 +247,7 @@ mod tests {
             describe_undetected(&[Socket, Thread], &[FileInput]).as_deref(),
             Some(
                 "Schism cannot tell whether a node opens a real socket or starts a real thread; that needs x86-64 \
-                 Linux, a dynamically linked glibc, and no sanitizer"
+                 or AArch64 Linux, a dynamically linked glibc, and no sanitizer"
             )
         );
     }
