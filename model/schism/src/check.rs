@@ -9,6 +9,7 @@
 //! stops shrinking at four times the number of cases, reveals the seed only afterwards, and returns
 //! at the first saved failure.
 
+use crate::engine::settings::allows_undetected;
 use crate::engine::subject::policy::Policy;
 use crate::engine::subject::simulation::{Boot, SimulatorRunner};
 use crate::internal::{CoverageModel, Subject};
@@ -93,6 +94,9 @@ pub fn check<N: Node>(boot: impl Fn(&mut Io<N>) -> N + Send + Sync + 'static) ->
     subject.boot = Some(boot);
     if let Some(sentence) = <N::Spec as schism_history::Spec>::untested_states() {
         subject.promises.unchecked.leave_out(Topic::Property, "initial states", sentence);
+    }
+    if !N::CONTAINS_ESCAPES && allows_undetected() {
+        subject.promises.unchecked.allow_escape(Escape::Undetected);
     }
     Check { subject, settings: Settings::from_environment() }
 }

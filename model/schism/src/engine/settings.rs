@@ -306,6 +306,11 @@ fn means_yes(value: &str) -> bool {
     !["0", "false", "no", "off"].iter().any(|no| value.trim().eq_ignore_ascii_case(no))
 }
 
+/// Whether the environment lets each check pass although the escapes of its nodes cannot be detected.
+pub(crate) fn allows_undetected() -> bool {
+    env_var("SCHISM_ALLOW_UNDETECTED").is_some_and(|value| means_yes(&value))
+}
+
 /// The limit for proptest's `max_shrink_time`, in which 0 means none.
 fn shrink_time(millis: u32) -> Duration {
     if millis == 0 { Duration::MAX } else { Duration::from_millis(millis.into()) }
