@@ -13,6 +13,7 @@ use schism_properties::judge::view_properties::Always;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+mod architectures;
 mod identity;
 mod neighbours;
 mod regressions;

@@ -35,7 +35,7 @@ use schism_report::explain::{self, NextCommands, ReportTopic, SuggestedCommand};
 use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::counterexample::Counterexample;
 use schism_search::identity::{Identity, message_digest};
-use schism_search::saved_failure::conditions::without_directory;
+use schism_search::saved_failure::conditions::{architecture_comment, without_directory};
 use schism_search::saved_failure::owner::Owner;
 use schism_search::saved_failure::{SavedFailure, message_comment, read_regular};
 use schism_simulator::Recording;
@@ -272,6 +272,7 @@ pub(crate) fn saved_failure_of_run(
     let claim = trace.remarks.misses_withdrawn_claim().then(|| format!("{OWN_CLAIM}\n"));
     let spec =
         subject.origin.is_test.then(|| format!("# {SPEC_TYPE} {}\n", subject.origin.spec_name));
+    let architecture = subject.policy().has_kernel.then(architecture_comment);
     SavedFailure {
         target: Some(subject.name.clone() + &node_arguments(settings)),
         failure: Some(violation.failure.clone()),
@@ -283,6 +284,7 @@ pub(crate) fn saved_failure_of_run(
             + &message_comment(message_digest(violation))
             + &claim.unwrap_or_default()
             + &spec.unwrap_or_default()
+            + &architecture.unwrap_or_default()
             + &subject.conditions()
             + &schedule.to_string(),
     }

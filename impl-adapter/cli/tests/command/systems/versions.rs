@@ -126,6 +126,17 @@ fn an_old_failure_that_vanishes_with_the_same_programs_is_inconclusive() {
 }
 
 #[test]
+fn other_programs_are_no_fix_on_another_architecture() {
+    let target = passing_target();
+    let comments = format!("{OLD_FAILURE}\n# format 11\n# runs   0123456789abcdef server");
+    let both = format!("s390x {}", std::env::consts::ARCH);
+    for (names, code, text) in [("s390x", 3, "it was saved on s390x"), (&*both, 0, "passed")] {
+        target.write("steps", &format!("{comments}\n# arch   {names}\nnodes 1 quiet"));
+        target.expect("replay steps --target my.toml --no-neighbours", code, text);
+    }
+}
+
+#[test]
 fn an_old_failure_is_not_fixed_by_another_name_of_its_target() {
     let target = passing_target();
     let keys = std::fs::read_to_string(target.0.path().join("my.toml")).expect("it was written");

@@ -1,12 +1,14 @@
-//! The conditions under which programs failed: the kind of time, and the files that ran. They are comments
-//! of the saved file, so versions that do not know them can still read it.
+//! The conditions under which programs failed: the kind of time, the architecture, and the files that ran. They are
+//! comments of the saved file, so versions that do not know them can still read it.
 
 use super::SavedFailure;
+use super::migrate::FIRST_ARCHITECTURE;
 use schism_base::kernel_version::KernelVersion;
 use schism_core::schedule::with_given_version;
 use schism_history::error::Error;
 use schism_history::internal::hasher::StableHasher;
 use schism_recording::trace::Digest;
+use std::env::consts::ARCH;
 use std::fmt::{self, Write as _};
 use std::fs::File;
 use std::hash::Hasher;
@@ -85,7 +87,8 @@ impl ProgramFile {
 
 /// The file name of an absolute path, and any other name as it is. A committed file names no directory of a computer.
 pub fn without_directory(name: &str) -> &str {
-    let file = Some(Path::new(name)).filter(|path| path.is_absolute()).and_then(Path::file_name);
+    // For Windows, a path from Linux is not absolute, because it has no drive.
+    let file = Some(Path::new(name)).filter(|path| path.has_root()).and_then(Path::file_name);
     file.and_then(|file| file.to_str()).unwrap_or(name)
 }
 
@@ -97,6 +100,12 @@ pub fn comments(time: TimeKind, programs: &[ProgramFile]) -> String {
         let _ = writeln!(text, "# runs   {digest} {}", without_directory(path));
     }
     text
+}
+
+/// The comment that records the architecture of this process.
+#[must_use]
+pub fn architecture_comment() -> String {
+    format!("# arch   {ARCH}\n")
 }
 
 /// The digests of a system under test, and of all that checks it.
@@ -140,6 +149,20 @@ impl SavedFailure {
     pub fn time(&self) -> Option<TimeKind> {
         let named = super::fields(&self.text, "time").find_map(|word| word.parse().ok());
         named.or((self.failure.is_some() || self.digest.is_some()).then_some(TimeKind::Real))
+    }
+
+    /// The architectures that a failure of the simulated kernel names, unless this process has one of them. The first
+    /// is the one on which it was saved, and a user can add more.
+    #[must_use]
+    pub fn other_architectures(&self) -> Option<Vec<&str>> {
+        // The explanation at the top of a file can have a line that begins with the same word.
+        let lines = super::fields(&self.text, "arch").filter(|line| !line.contains(':'));
+        let words = lines.flat_map(|line| line.split([' ', '\t', ',']));
+        let mut names = Vec::from_iter(words.filter(|word| !word.is_empty()));
+        if names.is_empty() {
+            names.push(FIRST_ARCHITECTURE);
+        }
+        (self.failure.is_some() && !names.contains(&ARCH)).then_some(names)
     }
 
     /// The version of the kernel on which the file was saved. The latest for a schedule that somebody wrote.
@@ -211,6 +234,21 @@ mod tests {
             Some(TimeKind::Virtual)
         );
         assert_eq!(time("# target redis\nnodes 1"), None);
+    }
+
+    #[test]
+    fn a_failure_holds_for_the_architectures_that_it_names() {
+        let others = |comments: &str| {
+            let saved = SavedFailure::parse(&format!("# fails  a: b\n{comments}\nnodes 1"));
+            saved.other_architectures().map(|names| names.join("+"))
+        };
+        assert_eq!(others(&architecture_comment()), None);
+        assert_eq!(others("# arch   s390x  sparc\r").as_deref(), Some("s390x+sparc"));
+        assert_eq!(others(&format!("# arch   s390x, {ARCH}")), None);
+        for unnamed in ["", "# arch test: a node ends"] {
+            assert_eq!(others(unnamed), others("# arch   x86_64"));
+        }
+        assert_eq!(SavedFailure::parse("# arch   s390x\nnodes 1").other_architectures(), None);
     }
 
     #[test]

@@ -12,6 +12,9 @@ pub const FORMAT: u32 = 11;
 /// For each version of the kernel from 1, the format that was saved on it. Formats up to 4 had no comment.
 const FORMATS: [u32; KernelVersion::LATEST.number() as usize] = [4, 5, 6, 7, 8, 9, FORMAT];
 
+/// The only architecture that had a simulated kernel before files recorded theirs.
+pub(super) const FIRST_ARCHITECTURE: &str = "x86_64";
+
 /// Clauses that had another name when earlier failures were saved, each with its name now.
 pub(super) const RENAMED_CLAUSES: [(&str, &str); 14] = [
     ("the healthy nodes stop taking writes", "the healthy nodes take no writes"),

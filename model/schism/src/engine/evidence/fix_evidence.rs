@@ -33,6 +33,7 @@ use schism_search::saved_failure::migrate::format_comment;
 use schism_search::saved_failure::owner::has_other_settings;
 use schism_search::saved_failure::{SavedFailure, fields};
 use std::collections::BTreeSet;
+use std::env::consts::ARCH;
 use std::path::Path;
 
 /// The comments of a saved failure that name an input of its property, and an action that failed in its own run.
@@ -264,14 +265,16 @@ pub(crate) fn missing_check(
     Some(format!("the failure needs the action {name}, which did not succeed: {error}"))
 }
 
-/// Why this passing run shows no fix, whatever its neighbours do: the symptom is still there, or the system is the same.
+/// Why this passing run shows no fix, whatever its neighbours do: the symptom is still there, the system is the same,
+/// or the architecture is another.
 pub(crate) fn refute_fix(
     subject: &Subject<AnyNode>,
     saved: &SavedFailure,
     trace: &Trace<AnyNode>,
 ) -> Option<String> {
     let failure = saved.failure.as_ref()?;
-    let reason = remaining_symptom(failure, trace).or_else(|| match saved.has_digests() {
+    let reason = remaining_symptom(failure, trace).or_else(|| other_architecture(subject, saved));
+    let reason = reason.or_else(|| match saved.has_digests() {
         true => {
             let is_same_run = saved.digest == Some(trace.digest);
             unchanged_system(saved.digests()?, subject.digests()?, is_same_run)
@@ -301,6 +304,17 @@ pub(crate) fn remaining_symptom(failure: &Failure, trace: &Trace<AnyNode>) -> Op
     }
     let has_ended = trace.remarks.processes.end_messages.iter().any(is_saved);
     has_ended.then(|| "a process still ends in that way, although the run tolerates it".to_owned())
+}
+
+/// On another architecture, the same code has other timings and other digests, so neither shows a change.
+fn other_architecture(subject: &Subject<AnyNode>, saved: &SavedFailure) -> Option<String> {
+    let names = subject.other_architectures(saved)?;
+    Some(format!(
+        "it was saved on {}, so it may pass only because the timing differs on {ARCH}. If it also passes there, give \
+         the file the comment `# arch   {} {ARCH}`",
+        names[0],
+        names.join(" ")
+    ))
 }
 
 fn unchanged_system(saved: SystemDigests, now: SystemDigests, is_same_run: bool) -> Option<String> {

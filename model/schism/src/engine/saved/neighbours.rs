@@ -57,7 +57,7 @@ pub(crate) fn needed_neighbours(
     let is_from_quick_report = policy.has_costly_programs
         && rate.is_none()
         && schedule.kernel().number() >= FIRST_KERNEL_OF_QUICK_REPORTS;
-    if delays_threads(schedule) {
+    if delays_threads(schedule) || engine.subject.other_architectures(saved).is_some() {
         // The saved rate holds only for the build that it was measured on.
         policy.neighbours(None, events)
     } else if is_from_quick_report {
@@ -321,7 +321,9 @@ fn try_neighbours(
         return (result, None);
     };
     // The digest of programs leaves out the contents of their messages, and a bad fix may change only those.
-    let is_changed = |digest| digest != run.digest || engine.subject.programs.is_some();
+    let is_foreign = engine.subject.other_architectures(saved).is_some();
+    let is_changed =
+        |digest| digest != run.digest || engine.subject.programs.is_some() || is_foreign;
     let has_changed = saved.failure.is_some() && saved.digest.is_some_and(is_changed);
     // Runs that do not repeat have other times and random numbers anyway, and a replay makes several.
     if !has_changed || !engine.settings.tries_neighbours || !engine.capabilities().repeats {

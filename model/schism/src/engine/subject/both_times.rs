@@ -27,6 +27,7 @@ use schism_search::any_node::{AnyNode, AnyOp};
 use schism_search::saved_failure::conditions::{ProgramFile, comments};
 use schism_search::saved_failure::migrate::format_comment;
 use schism_search::saved_failure::{SavedFailure, TimeKind};
+use std::env::consts::ARCH;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -510,9 +511,23 @@ impl Subject<AnyNode> {
         if has_versions { with_version(&text) } else { text }
     }
 
-    /// A sentence for each program of a saved failure that this check does not run.
+    /// The architectures of a failure that runs on the simulated kernel as it did then, if this is none of them.
+    pub(crate) fn other_architectures<'a>(&self, saved: &'a SavedFailure) -> Option<Vec<&'a str>> {
+        let was_simulated =
+            self.capabilities().has_kernel || saved.time() == Some(TimeKind::Virtual);
+        saved.other_architectures().filter(|_| was_simulated && self.policy().has_kernel)
+    }
+
+    /// A sentence for each program of a saved failure that this check does not run. On another architecture, even the
+    /// same release of a program has other content.
     pub(crate) fn changed_programs(&self, saved: &SavedFailure) -> Vec<String> {
-        self.programs.as_ref().map_or_else(Vec::new, |now| saved.missing_programs(now.files()))
+        let Some(programs) = &self.programs else { return Vec::new() };
+        match saved.other_architectures().filter(|_| saved.time() == Some(TimeKind::Virtual)) {
+            Some(names) => {
+                vec![format!("the failure was saved on {}, and this is {ARCH}", names[0])]
+            }
+            None => saved.missing_programs(programs.files()),
+        }
     }
 }
 
