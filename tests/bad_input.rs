@@ -91,7 +91,7 @@ fn a_test_without_regressions_passes_if_the_environment_asks_for_no_cases() {
     if schism::internal::env_var("PROPTEST_CASES").as_deref() == Some("0") {
         return schism::check(store(no_quirk)).nodes(1).run();
     }
-    let mut child = std::process::Command::new(std::env::current_exe().expect("it is running"));
+    let mut child = crate::this_binary();
     child.args(["--exact", &test, "--nocapture"]).env("PROPTEST_CASES", "0");
     let output = child.output().expect("it starts");
     let text = String::from_utf8_lossy(&output.stdout);
@@ -138,7 +138,8 @@ fn a_failure_that_cannot_be_saved_is_still_reported() {
     let checked = check.try_run(&mut |_| {}).expect("it can be checked");
     assert_eq!(checked.property.as_deref(), Some("no panic"));
     assert_eq!(checked.counterexample.and_then(|brief| brief.file), None);
-    let expected = format!("\n  not saved  cannot make the folder {}/unwritable: ", file.display());
+    let below = file.join("unwritable");
+    let expected = format!("\n  not saved  cannot make the folder {}: ", below.display());
     assert!(checked.report.contains(&expected), "{}", checked.report);
 }
 

@@ -5,6 +5,11 @@ mod dependency;
 mod directory;
 mod echo;
 mod ending;
+#[cfg(all(
+    target_os = "linux",
+    target_env = "gnu",
+    any(target_arch = "x86_64", target_arch = "aarch64")
+))]
 mod escapes;
 mod events;
 mod failing_calls;
@@ -19,3 +24,5 @@ mod quiesce;
 mod regions;
 mod timeline;
 mod truncations;
+#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
+mod undetected_escapes;

@@ -4,7 +4,6 @@
 use crate::bad_input::TempFolder;
 use schism_commands::Streams;
 use std::path::Path;
-use std::process::Command;
 
 mod store;
 
@@ -84,7 +83,7 @@ fn the_rust_example_of_the_readme_fails_as_shown() {
     assert_eq!(readme_block("rust\n"), source.replace("pub(super) fn", "#[test]\nfn"));
     let package = tempfile::tempdir().expect("there is room");
     std::fs::create_dir(package.path().join("proptest-regressions")).expect("there is room");
-    let mut child = Command::new(std::env::current_exe().expect("it is running"));
+    let mut child = crate::this_binary();
     child.args(["--exact", thread.name().expect("tests have names")]).current_dir(&package);
     child.env_clear().envs([(IS_CHILD, "1"), ("CARGO_PKG_NAME", "demo")]);
     let output = child.output().expect("it runs");

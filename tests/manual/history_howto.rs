@@ -44,7 +44,8 @@ impl HistoryFolder {
             terminal: false,
         };
         let code = schism_cli::targets().run(&words, streams);
-        let said = String::from_utf8_lossy(&out).replace(&format!("{}/", self.0.display()), "");
+        let said =
+            String::from_utf8_lossy(&out).replace(&self.0.join("").display().to_string(), "");
         assert!(err.is_empty(), "{command}: {}", String::from_utf8_lossy(&err));
         (code, said)
     }

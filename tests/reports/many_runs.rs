@@ -7,7 +7,6 @@ use schism_commands::{Cli, cli};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 /// Runs a command line, in which `@` stands for the folder. Returns its exit code, output and errors.
 fn run_in(cli: &Cli, folder: &TempFolder, line: &str) -> (u8, String, String) {
@@ -242,7 +241,7 @@ fn a_store_survives_pauses() {
 fn variables_divide_the_search_of_a_test() {
     let temp = TempFolder::new("test-shards");
     for (shard, expected) in [("1/2", (3, 15)), ("2/2", (0, 31))] {
-        let mut test = Command::new(std::env::current_exe().expect("this test runs from a file"));
+        let mut test = crate::this_binary();
         test.args(["reports::many_runs::a_store_survives_pauses", "--exact"])
             .env_remove("PROPTEST_CASES");
         let ran = test.env("SCHISM_SHARD", shard).env("SCHISM_STORE", &temp.0).output();

@@ -21,8 +21,8 @@ fn a_failed_scenario_names_its_cause_and_is_shrunk_and_saved() {
     assert!(
         ["\"expectations\":[", "\"chart\":{", "\"lines\":["].iter().all(|part| page.contains(part))
     );
-    let file =
-        out.split_whitespace().find(|word| word.ends_with(".schedule")).expect("it is saved");
+    let mut unquoted = out.split_whitespace().map(|word| word.trim_matches('\''));
+    let file = unquoted.find(|word| word.ends_with(".schedule")).expect("it is saved");
     let (code, replayed, _) = schism(&["replay", file]);
     assert!(code == 1 && replayed.contains("same failure, scenario: "), "{replayed}");
     let search = ["check", "raft-rs-plain", "--cases", "10", "--seed", "1", "--save", &save];
@@ -112,7 +112,7 @@ fn a_test_prints_at_most_10_lines_for_a_pass_and_45_for_a_failure() {
     }
     let (thread, folder) = (std::thread::current(), TempFolder::new("short-reports"));
     for (nodes, verdict, limit) in [("1", "stores: passed", 10), ("2", "stores: FAILED", 45)] {
-        let mut child = std::process::Command::new(std::env::current_exe().expect("it is running"));
+        let mut child = crate::this_binary();
         child.args(["--exact", thread.name().expect("tests have names"), "--show-output"]);
         child.env(NODES, nodes).env("CARGO_TARGET_DIR", &folder.0).env_remove("SCHISM_VERBOSE");
         let out = String::from_utf8(child.output().expect("it runs").stdout).expect("it is text");

@@ -4,7 +4,6 @@
 use super::regressions::write;
 use crate::bad_input::TempFolder;
 use crate::nodes::{no_quirk, store};
-use std::process::Command;
 
 const TEST: &str = "saved::identity::a_store";
 const DIRECTORY: &str = "saved.identity.a_store";
@@ -33,7 +32,7 @@ fn workspace(name: &str) -> TempFolder {
 
 /// Returns the output of the test, which passes only in the healthy package.
 fn run_in(home: &TempFolder, package: &str) -> String {
-    let mut test = Command::new(std::env::current_exe().expect("this test runs from a file"));
+    let mut test = crate::this_binary();
     test.args([TEST, "--exact"]).env("CARGO_TARGET_DIR", home.0.join("target"));
     test.env("CARGO_PKG_NAME", package).env("CARGO_MANIFEST_DIR", home.0.join("a/b").join(package));
     let ran =

@@ -9,7 +9,6 @@ use schism::check::CheckVerdict;
 use schism::spec::kv::Put;
 use serde_json::Value;
 use std::fs;
-use std::process::Command;
 
 /// A stale read of `mutant:leader-local-read` under the seed 0, where n2 leads first. With this seed, it passes.
 const OUTDATED: &str = "\
@@ -54,7 +53,9 @@ fn a_replay_fails_by_a_neighbour_and_one_command_updates_the_file() {
     assert_eq!(read(&file), OUTDATED);
 
     let update = report.lines().find_map(|line| line.strip_prefix("  update    schism "));
-    let (code, report, _) = schism(&update.expect(&report).split(' ').collect::<Vec<&str>>());
+    // A path on Windows is quoted.
+    let update = update.expect(&report).split(' ').map(|word| word.trim_matches('\''));
+    let (code, report, _) = schism(&update.collect::<Vec<&str>>());
     assert!(code == 0 && report.contains(&format!("similar schedule {number} fails")), "{report}");
     assert!(read(&file).contains(" neighbours failed\n# needs "), "{}", read(&file));
     assert_eq!(schism(&["replay", &file, "--no-neighbours"]).0, 1);
@@ -129,7 +130,8 @@ fn a_check_fails_by_a_neighbour_and_leaves_the_file_alone() {
     let save = folder.0.display().to_string();
     let check = ["check", "mutant:leader-local-read", "--cases=1", "--seed=1", "--save", &save];
     let (code, report, _) = schism(&check);
-    assert!(code == 1 && report.contains(&format!("shrink --refresh {file}\n")), "{report}");
+    let update = format!("shrink --refresh {}\n", schism_core::quote::shell(&file));
+    assert!(code == 1 && report.contains(&update), "{report}");
     assert_eq!(read(&file), OUTDATED);
     let (_, report, _) = schism(&[&check[..], &["--no-neighbours"]].concat());
     assert!(!report.contains("--refresh"), "{report}");
@@ -206,7 +208,7 @@ fn a_test_rewrites_its_file_only_on_request() {
     let folder = TempFolder::new("neighbour-test");
     let file = outdated_file(&folder, "short");
     let run = |variables: &[(&str, &str)]| {
-        let mut test = Command::new(std::env::current_exe().expect("this test runs from a file"));
+        let mut test = crate::this_binary();
         test.args(["saved::neighbours::a_short_search", "--exact", "--nocapture"]);
         test.env("SAVED_FOR_TEST", &folder.0).env("CARGO_TARGET_DIR", &folder.0);
         let ran = test.env_remove("PROPTEST_CASES").envs(variables.iter().copied()).output();

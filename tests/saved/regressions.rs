@@ -4,7 +4,6 @@ use crate::bad_input::TempFolder;
 use schism::spec::{kv, map};
 use schism::{Regressions, Schedule};
 use std::fs;
-use std::process::Command;
 
 #[test]
 fn every_committed_failure_is_readable_and_gets_replayed() {
@@ -86,7 +85,8 @@ fn the_printed_command_moves_an_orphan_to_the_renamed_test() {
     assert!(message.contains("If it is now a-store::my_faults::inline::keeps_writes"), "{message}");
     assert!(std::panic::catch_unwind(|| regressions.assert_replayed()).is_err());
     let command = message.lines().last().expect("it has a command");
-    assert!(Command::new("sh").args(["-c", command]).status().is_ok_and(|it| it.success()));
+    let status = std::process::Command::new("sh").args(["-c", command]).status();
+    assert!(status.is_ok_and(|it| it.success()));
     regressions.assert_replayed();
 }
 

@@ -23,7 +23,8 @@ fn error_of_search(quirk: Quirk) -> String {
     }
     let mut child = Command::new("sh");
     child.args(["-c", "ulimit -c 0 && exec \"$@\"", "sh"]);
-    child.arg(std::env::current_exe().expect("it is running")).args(["--exact", &test]);
+    let binary = crate::this_binary();
+    child.arg(binary.get_program()).args(binary.get_args()).args(["--exact", &test]);
     let output = child.env(IS_CHILD, "1").env("RUST_BACKTRACE", "0").output().expect("it starts");
     let error = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success() && error.contains("has aborted, as Rust does"), "{error}");

@@ -13,7 +13,6 @@ use schism_recording::trace::Digest;
 use schism_search::generate::{Shape, generate};
 use schism_simulator::{Recording, execute};
 use std::collections::BTreeSet;
-use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 fn case_count() -> u64 {
@@ -72,9 +71,8 @@ fn different_schedules_leave_different_traces() {
 
 #[test]
 fn another_process_sees_the_same_traces() {
-    let this = std::env::current_exe().expect("a test knows its own binary");
     let name = "search::determinism::different_schedules_leave_different_traces";
-    let output = Command::new(this)
+    let output = crate::this_binary()
         .args(["--exact", name, "--nocapture"])
         .current_dir(std::env::temp_dir())
         .env("SOMETHING_ELSE", "in the environment")

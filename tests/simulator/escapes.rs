@@ -1,6 +1,5 @@
 //! A node that uses real clocks, files, sockets or threads makes its check inconclusive. Logging and other threads do not count.
 
-#![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 #![expect(clippy::disallowed_methods, reason = "these nodes escape on purpose")]
 
 use crate::nodes::{Behaviour, Store};

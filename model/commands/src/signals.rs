@@ -27,6 +27,7 @@ pub(crate) fn has_arrived() -> bool {
 /// The signals that ask a command to stop. SIGHUP is not among them if it is ignored, as under `nohup`.
 #[must_use]
 pub fn stop_signals() -> Vec<c_int> {
+    #[cfg_attr(not(unix), expect(unused_mut, reason = "only Unix has SIGHUP"))]
     let mut signals = vec![SIGINT, SIGTERM];
     #[cfg(unix)]
     {

@@ -116,7 +116,9 @@ pub(crate) fn parse_frames(backtrace: &str) -> Vec<Frame<'_>> {
 /// Whether a frame outside of a node's own belongs to the simulator.
 pub(crate) fn is_simulator(frame: &Frame<'_>) -> bool {
     frame.function.contains("schism_simulator::")
-        || frame.place.is_some_and(|place| place.contains("simulator/src/process.rs"))
+        || frame
+            .place
+            .is_some_and(|place| place.replace('\\', "/").contains("simulator/src/process.rs"))
 }
 
 /// The frames between those that raise the panic and those of the simulator, from the innermost.

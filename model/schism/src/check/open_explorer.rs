@@ -232,8 +232,8 @@ mod tests {
 
     #[test]
     fn a_failure_that_cannot_be_saved_is_named_before_it_is_explored() {
-        // No folder can be created below a device, not even by root.
-        let (_, lines) = explored(Path::new("/dev/null"));
-        assert!(lines.contains("\n  not saved  cannot make the folder /dev/null/"), "{lines}");
+        // No folder can be created below a file, not even by root.
+        let (_, lines) = explored(&std::env::current_exe().expect("a test runs from a file"));
+        assert!(lines.contains("\n  not saved  cannot make the folder "), "{lines}");
     }
 }
