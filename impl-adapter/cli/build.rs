@@ -13,10 +13,9 @@ const ROOT: &str = "../..";
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rustc-check-cfg=cfg(simulated_kernel)");
-    if [("OS", "linux"), ("ARCH", "x86_64"), ("ENV", "gnu")]
-        .into_iter()
-        .all(|(key, value)| env::var(format!("CARGO_CFG_TARGET_{key}")).as_deref() == Ok(value))
-    {
+    let target = ["OS", "ARCH", "ENV"]
+        .map(|key| env::var(format!("CARGO_CFG_TARGET_{key}")).unwrap_or_default());
+    if matches!(target.each_ref().map(String::as_str), ["linux", "x86_64" | "aarch64", "gnu"]) {
         println!("cargo::rustc-cfg=simulated_kernel");
     }
     let manual = manual_source().expect("the manual can be read");

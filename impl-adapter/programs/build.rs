@@ -25,7 +25,7 @@ fn main() -> Result<()> {
         fs::write(&clock, [])?;
     }
     let without_libc = ["-Cpanic=abort", "-Clink-arg=-nostdlib"];
-    if target("ARCH") == "x86_64"
+    if matches!(&*target("ARCH"), "x86_64" | "aarch64")
         && let Err(error) = compile("preload/assertions.rs", &assertions, &without_libc)
     {
         let reason = error.to_string().replace('\n', " ");

@@ -24,8 +24,8 @@ const INDEPENDENT: [&str; 17] = [
     "host/used_files",
     "network/tcp",
 ];
-const X86_WORDS: &str = "rax rbx rcx rdx rsi rdi rbp rsp rip r8 r9 r10 r11 r12 r13 r14 r15 iced_x86 asm \
-                         naked_asm x86_64 EM_X86_64";
+const PROCESSOR_WORDS: &str = "rax rbx rcx rdx rsi rdi rbp rsp rip r8 r9 r10 r11 r12 r13 r14 r15 iced_x86 asm \
+                         naked_asm x86_64 EM_X86_64 aarch64 EM_AARCH64";
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|it: char| !it.is_alphanumeric() && it != '_')
@@ -65,12 +65,13 @@ fn only_the_modules_arch_are_tied_to_the_processor() {
     assert!(old_calls.contains(&"SYS_open"));
     let is_tied = |line: &str| {
         let code = line.replace("arch::SYS_", "");
-        let is_x86 = |word| X86_WORDS.split(' ').any(|it| it == word) || old_calls.contains(&word);
-        !line.contains("target_arch") && words(&code).any(is_x86)
+        let is_specific =
+            |word| PROCESSOR_WORDS.split(' ').any(|it| it == word) || old_calls.contains(&word);
+        !line.contains("target_arch") && words(&code).any(is_specific)
     };
     let mut paths = files(".rs");
     paths.retain(|path| [KERNEL, TRAP].iter().any(|it| path.starts_with(it)));
     paths.retain(|path| !path.contains("/arch/") && !path.ends_with("/arch.rs"));
-    assert_none(find_lines(&paths, is_tied, "is tied to x86-64; move that to `arch`"));
+    assert_none(find_lines(&paths, is_tied, "is tied to a processor; move that to `arch`"));
     assert_eq!(["it.rip", "libc::SYS_open", "arch::SYS_open"].map(is_tied), [true, true, false]);
 }

@@ -7,7 +7,7 @@ use core::arch::asm;
 
 /// The call of the simulated kernel that takes a message.
 const REPORT: usize = 10_100;
-const GETRANDOM: usize = 318;
+const GETRANDOM: usize = if cfg!(target_arch = "x86_64") { 318 } else { 278 };
 
 #[panic_handler]
 fn panic(_: &core::panic::PanicInfo<'_>) -> ! {
@@ -19,6 +19,9 @@ fn panic(_: &core::panic::PanicInfo<'_>) -> ! {
 unsafe fn call_kernel(number: usize, start: *const u8, size: usize) {
     // SAFETY: this is the calling convention of syscall(2).
     unsafe {
+        #[cfg(target_arch = "aarch64")]
+        asm!("svc 0", in("x8") number, inlateout("x0") start => _, in("x1") size, in("x2") 0);
+        #[cfg(target_arch = "x86_64")]
         asm!("syscall", inlateout("rax") number => _, in("rdi") start, in("rsi") size, in("rdx") 0,
             lateout("rcx") _, lateout("r11") _);
     }

@@ -7,7 +7,7 @@
 //! With the feature `state-machine`, `CrashTest` runs an existing test of `proptest-state-machine` in the same way. That
 //! suits any library with real files and threads, and needs no async code.
 //!
-//! It needs Linux 5.11 or newer on x86-64, with glibc. Elsewhere it compiles, and a check ends without
+//! It needs Linux 5.11 or newer on x86-64 or arm64, with glibc. Elsewhere it compiles, and a check ends without
 //! a verdict and says why.
 
 #[cfg(feature = "state-machine")]

@@ -1,5 +1,5 @@
 //! Checks the service under faults, in virtual time.
-#![cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 
 use schism::Nemesis;
 use schism::spec::counter::{Add, Counter, Op, Total};

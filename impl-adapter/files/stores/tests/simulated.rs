@@ -1,6 +1,6 @@
 //! SQLite, redb and a mapped file in the simulated kernel: each survives faults if it syncs, loses writes if
 //! it does not, and runs the same way twice.
-#![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+#![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"), target_env = "gnu"))]
 
 use rusqlite::OptionalExtension;
 use schism::Nemesis;

@@ -167,8 +167,8 @@ struct Pacing {
 struct Code {
     debugger: debug::debugger::Debugger,
     breakpoints: debug::breakpoints::Breakpoints,
-    random_places: arch::random_instructions::Places,
-    code_writer: arch::shortcuts::CodeWriter,
+    random_places: calls::replaced_code::Places,
+    code_writer: debug::code_writer::CodeWriter,
 }
 
 /// The state that concerns the test and the real computer, and that programs never see.
@@ -232,8 +232,8 @@ impl Kernel {
             code: Code {
                 debugger: debug::debugger::Debugger::default(),
                 breakpoints: debug::breakpoints::Breakpoints::default(),
-                random_places: arch::random_instructions::Places::new(),
-                code_writer: arch::shortcuts::CodeWriter::default(),
+                random_places: calls::replaced_code::Places::new(),
+                code_writer: debug::code_writer::CodeWriter::default(),
             },
             pacing: Pacing::default(),
             event: Event::default(),

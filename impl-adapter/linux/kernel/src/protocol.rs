@@ -138,7 +138,11 @@ impl Boot {
         folders
     }
 
-    #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+    #[cfg(all(
+        target_os = "linux",
+        any(target_arch = "x86_64", target_arch = "aarch64"),
+        target_env = "gnu"
+    ))]
     pub(crate) fn has(&self, behaviour: schism_base::kernel_version::KernelBehaviour) -> bool {
         self.version
             .map(schism_base::kernel_version::KernelVersion::from_byte)

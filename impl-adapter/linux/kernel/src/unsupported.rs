@@ -39,12 +39,12 @@ impl Machine {
     }
     /// Fails with the platforms that are supported.
     pub fn start(_: &Boot, _: impl Fn() + Copy + Send + Sync + 'static) -> Result<Machine, String> {
-        Err("the simulated kernel needs Linux on x86-64 with glibc".to_owned())
+        Err("the simulated kernel needs Linux on x86-64 or arm64 with glibc".to_owned())
     }
 
     /// Fails with the platforms that are supported.
     pub fn start_command(_: &Boot, _: &Command) -> Result<Machine, String> {
-        Err("the simulated kernel needs Linux on x86-64 with glibc".to_owned())
+        Err("the simulated kernel needs Linux on x86-64 or arm64 with glibc".to_owned())
     }
 
     /// Takes a snapshot.

@@ -1,7 +1,11 @@
 //! Runs the same generated socket programs on the real loopback and in a machine, and compares the
 //! result of each call. The module `files` does the same for file calls.
 
-#![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+#![cfg(all(
+    target_os = "linux",
+    any(target_arch = "x86_64", target_arch = "aarch64"),
+    target_env = "gnu"
+))]
 #![expect(clippy::unwrap_used, clippy::disallowed_methods, reason = "a test of real calls")]
 
 #[path = "parity/files.rs"]

@@ -1,6 +1,10 @@
 //! Runs whole programs in a machine: one in C that is compared with Linux, and shell commands.
 
-#![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+#![cfg(all(
+    target_os = "linux",
+    any(target_arch = "x86_64", target_arch = "aarch64"),
+    target_env = "gnu"
+))]
 #![expect(clippy::unwrap_used, reason = "a test of real programs")]
 
 #[path = "programs/arguments.rs"]

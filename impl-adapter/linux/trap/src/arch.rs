@@ -1,7 +1,11 @@
-//! All that is tied to the processor. A port adds a module beside `x86_64` that has the same items.
+//! All that is tied to the processor. Each module has the same items.
 
+#[cfg(target_arch = "aarch64")]
+mod aarch64;
 #[cfg(target_arch = "x86_64")]
 mod x86_64;
 
+#[cfg(target_arch = "aarch64")]
+pub use aarch64::*;
 #[cfg(target_arch = "x86_64")]
-pub(crate) use x86_64::*;
+pub use x86_64::*;

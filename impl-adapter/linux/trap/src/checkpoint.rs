@@ -127,7 +127,7 @@ impl SavedDescriptor {
         let number = self.number as u64;
         // SAFETY: the owner of the number keeps an open descriptor.
         unsafe {
-            call_linux(crate::arch::SYS_dup2, &[file.as_raw_fd() as u64, number]).and_then(|_| {
+            call_linux(libc::SYS_dup3, &[file.as_raw_fd() as u64, number]).and_then(|_| {
                 let seek = |position| call_linux(SYS_lseek, &[number, position, SEEK_SET as u64]);
                 self.position.map_or(Ok(0), seek)
             })

@@ -5,7 +5,7 @@
 //! overwritten with jumps to functions that keep the program's hook here. The real hook calls that one.
 
 use crate::arch::assembly::{Jump, jump_to};
-use crate::{PAGE, check};
+use crate::{check, page_size};
 use std::io;
 use std::panic::{self, PanicHookInfo};
 use std::sync::{OnceLock, PoisonError, RwLock};
@@ -79,12 +79,13 @@ fn replace_program_hook(hook: Option<Hook>) -> Option<Hook> {
 unsafe fn redirect(function: *const (), replacement: *const ()) -> io::Result<()> {
     use libc::{PROT_EXEC, PROT_READ, PROT_WRITE};
     let jump = jump_to(replacement as u64);
-    let page = (function as u64 / PAGE * PAGE) as *mut libc::c_void;
-    let size = (function as u64 % PAGE) as usize + jump.len();
+    let page = (function as u64 / page_size() * page_size()) as *mut libc::c_void;
+    let size = (function as u64 % page_size()) as usize + jump.len();
     // SAFETY: the caller vouches for the code, and its pages stay executable.
     unsafe {
         check(libc::mprotect(page, size, PROT_READ | PROT_WRITE | PROT_EXEC))?;
         (function as *mut Jump).write_volatile(jump);
+        crate::arch::publish_code(function as u64..function as u64 + jump.len() as u64);
         check(libc::mprotect(page, size, PROT_READ | PROT_EXEC))
     }
 }

@@ -2,7 +2,7 @@
 //! kernel's memory, its stack and its descriptors. One of them runs the kernel, and the others wait.
 
 use crate::arch::assembly::park;
-use crate::{Errno, PROGRAM_AREA, Runner, TICK_MILLISECONDS, call_linux, dispatch_calls_outside};
+use crate::{Errno, Runner, TICK_MILLISECONDS, arch, call_linux};
 use libc::{SYS_futex, SYS_prctl, pid_t};
 use std::sync::atomic::{AtomicI32, AtomicU64, Ordering::SeqCst};
 
@@ -98,7 +98,7 @@ unsafe fn prepare() -> Result<pid_t, Errno> {
     // SAFETY: both signals have handlers, and Linux only reads `timer`.
     unsafe {
         call_linux(SYS_prctl, &[libc::PR_SET_PDEATHSIG as u64, libc::SIGKILL as u64])?;
-        dispatch_calls_outside(Some(PROGRAM_AREA.end..1 << 63))?;
+        arch::trap_calls()?;
         call_linux(libc::SYS_setitimer, &[libc::ITIMER_VIRTUAL as u64, timer.as_ptr() as u64])?;
         call_linux(libc::SYS_getpid, &[]).map(|id| id as pid_t)
     }
@@ -161,12 +161,14 @@ fn has_ended(process: pid_t) -> bool {
     if !is_in_group(process, own_group()) {
         return true;
     }
-    // SAFETY: the descriptor is new, and `entry` lives during the call.
+    // SAFETY: the descriptor is new, and both structures live during the call.
     unsafe {
         call_linux(libc::SYS_pidfd_open, &[process as u64, 0]).is_ok_and(|descriptor| {
             let mut entry =
                 libc::pollfd { fd: descriptor as i32, events: libc::POLLIN, revents: 0 };
-            let count = call_linux(crate::arch::SYS_poll, &[&raw mut entry as u64, 1, 0]);
+            let mut no_time = [0_u64; 2];
+            let count =
+                call_linux(libc::SYS_ppoll, &[&raw mut entry as u64, 1, &raw mut no_time as u64]);
             call_linux(libc::SYS_close, &[descriptor]).and(count) == Ok(1)
         })
     }

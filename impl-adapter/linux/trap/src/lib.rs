@@ -15,39 +15,42 @@
 //! [`Template::spawn`] shares no memory with them. So run only programs that you would also pass to
 //! [`std::process::Command`]: this is no sandbox.
 
-#![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+#![cfg(all(
+    target_os = "linux",
+    any(target_arch = "x86_64", target_arch = "aarch64"),
+    target_env = "gnu"
+))]
 
 mod allocator;
 mod arch;
 mod checkpoint;
+mod code_buffer;
 mod descriptors;
 mod failures;
 pub mod guest;
 mod host;
+mod machine_pipe;
 mod memory;
 mod runner;
 mod sharing;
 mod template;
+mod traps;
 
 pub use allocator::ExceptInKernels;
-pub use arch::code_buffer::{CodeBuffer, CopiedCode, UsedState};
-pub use arch::context::{Context, Fault, TICK_MILLISECONDS, Trap, jump_to_kernel};
-pub use arch::counter::{MachinePipe, allow_counter_traps};
-pub use arch::cpuid::share_traps;
-pub use arch::registers::Registers;
+pub use arch::*;
 pub use checkpoint::{Checkpoint, copy_content};
+pub use code_buffer::{CodeBuffer, CopiedCode, UsedState};
 pub use host::Host;
-pub use memory::{
-    Backing, Memory, PAGE, PROGRAM_AREA, Pages, Plain, Pointer, bytes_of, from_bytes,
-};
+pub use machine_pipe::MachinePipe;
+pub use memory::{Backing, Memory, PROGRAM_AREA, Pages, Plain, Pointer, bytes_of, from_bytes};
 pub use runner::Runner;
 pub use sharing::{allows_checkpoints, map_constant_file};
 pub use template::{ProcessGroup, Template, ignoring_interrupts, set_patient};
+pub use traps::{Fault, TICK_MILLISECONDS, Trap};
 
 use arch::assembly::{exempt_address, load_arguments};
 use std::io;
 use std::marker::PhantomData;
-use std::ops::Range;
 
 /// An error number of Linux, such as `EAGAIN`.
 pub type Errno = i32;
@@ -70,18 +73,6 @@ unsafe fn call_linux(number: i64, arguments: &[u64]) -> Result<u64, Errno> {
     // SAFETY: the caller vouches for the arguments.
     let result = unsafe { load_arguments(number, &all) };
     if matches!(result, -4095..0) { Err(-result as Errno) } else { Ok(result as u64) }
-}
-
-/// Turns this thread's system calls into `SIGSYS`, apart from those at these addresses. `None` ends that.
-///
-/// # Safety
-/// The signal must have a handler.
-unsafe fn dispatch_calls_outside(exempt: Option<Range<u64>>) -> Result<(), Errno> {
-    const PR_SET_SYSCALL_USER_DISPATCH: u64 = 59;
-    let [mode, start, size] = exempt.map_or([0; 3], |it| [1, it.start, it.end - it.start]);
-    // SAFETY: the caller vouches for the handler.
-    unsafe { call_linux(libc::SYS_prctl, &[PR_SET_SYSCALL_USER_DISPATCH, mode, start, size]) }
-        .map(drop)
 }
 
 /// An instruction of a seccomp filter, with the distances of its jumps.
@@ -110,6 +101,11 @@ fn filter_calls(numbers: &[i64], action: u32) -> Result<(), Errno> {
         allow,
         instruction(BPF_RET, action, 0, 0),
     ]);
+    add_filter(&mut filter)
+}
+
+/// Adds a seccomp filter to this process. Its forks inherit that.
+fn add_filter(filter: &mut [libc::sock_filter]) -> Result<(), Errno> {
     let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_mut_ptr() };
     let mode = libc::SECCOMP_SET_MODE_FILTER.into();
     // SAFETY: Linux only reads the filter.

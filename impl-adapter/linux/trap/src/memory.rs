@@ -2,7 +2,7 @@
 //! access is checked. So a wrong pointer gives `EFAULT`, as in Linux.
 
 use crate::arch::assembly::copy_until_fault;
-use crate::{Errno, OneThread, call_linux, host};
+use crate::{Errno, OneThread, arch, call_linux, host, page_size};
 use libc::{EFAULT, MAP_ANONYMOUS, MAP_FIXED, MAP_NORESERVE, MAP_PRIVATE, MAP_SHARED};
 use std::marker::PhantomData;
 use std::mem::MaybeUninit;
@@ -10,8 +10,6 @@ use std::ops::Range;
 use std::os::fd::{AsRawFd, BorrowedFd};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-/// The size of a page in bytes.
-pub const PAGE: u64 = 4096;
 /// The addresses of the program. Linux puts a position-independent executable and its libraries above.
 pub const PROGRAM_AREA: Range<u64> = 0x1_0000..0x5000_0000_0000;
 
@@ -145,11 +143,11 @@ impl Pages {
     /// Rounds the length up. Fails with `EINVAL` if the start is not aligned, and with `ENOMEM` if the
     /// pages are not the program's.
     pub fn new(start: u64, length: u64) -> Result<Pages, Errno> {
-        if !start.is_multiple_of(PAGE) {
+        if !start.is_multiple_of(page_size()) {
             return Err(libc::EINVAL);
         }
         let end = start.checked_add(length).filter(|_| is_in_program(start, length));
-        Ok(Pages { start, end: end.ok_or(libc::ENOMEM)?.next_multiple_of(PAGE) })
+        Ok(Pages { start, end: end.ok_or(libc::ENOMEM)?.next_multiple_of(page_size()) })
     }
 
     /// The first address.
@@ -263,6 +261,14 @@ impl Memory {
         }
         // SAFETY: the target belongs to the program.
         unsafe { copy(checked(pointer, bytes.len())?, bytes.as_ptr(), bytes.len()) }
+    }
+
+    /// Writes bytes that the program will run as code.
+    pub fn write_code(self, pointer: Pointer<u8>, code: &[u8]) -> Result<(), Errno> {
+        self.write_bytes(pointer, code)?;
+        // SAFETY: the bytes were just written.
+        unsafe { arch::publish_code(pointer.0..pointer.0 + code.len() as u64) };
+        Ok(())
     }
 
     /// Reads a C string without its final zero. Fails with `ENAMETOOLONG` if it has `limit` bytes or more.

@@ -2,12 +2,12 @@
 //! before `main` and before the constructors of the application.
 
 use crate::arch::assembly::run_on_stack;
-use crate::arch::{code_buffer, context};
+use crate::arch::context;
 use crate::memory::{DATA_AREAS, HAS_DATA_AREAS};
 use crate::template::{FOLDER_VARIABLE, Reply, TEMPLATE_NAME};
 use crate::{
-    Host, Memory, OneThread, PAGE, PROGRAM_AREA, allocator, arch, call_linux, check, descriptors,
-    filter_calls, guest, host, sharing,
+    Host, Memory, OneThread, PROGRAM_AREA, allocator, arch, call_linux, check, code_buffer,
+    descriptors, filter_calls, guest, host, page_size, sharing,
 };
 use libc::{c_char, c_int};
 use std::ffi::CStr;
@@ -99,27 +99,28 @@ unsafe fn prepare(signal_stack: *mut u8) -> Result<u64, String> {
     // This comes before the first allocation, since some allocators ask for low addresses.
     let size = PROGRAM_AREA.end - PROGRAM_AREA.start;
     map(PROGRAM_AREA.start, size, libc::PROT_NONE, libc::MAP_FIXED_NOREPLACE).map_err(|_| {
-        "it needs a position-independent executable without sanitizers, and no limit on virtual memory"
+        "it needs a position-independent executable without sanitizers, addresses of 47 bits, and no limit on virtual memory"
     })?;
     let has_data_areas = DATA_AREAS.iter().all(|area| {
         map(area.start, area.end - area.start, libc::PROT_NONE, libc::MAP_FIXED_NOREPLACE).is_ok()
     });
     HAS_DATA_AREAS.store(has_data_areas, std::sync::atomic::Ordering::Relaxed);
     // An overflow must hit a guard page. It is readable, since `sharing` opens all reserved pages.
-    let guard = map(0, PAGE + KERNEL_STACK_SIZE, libc::PROT_READ, 0).and_then(|guard| {
+    let guard = map(0, page_size() + KERNEL_STACK_SIZE, libc::PROT_READ, 0).and_then(|guard| {
         let access = (libc::PROT_READ | libc::PROT_WRITE) as u64;
         // SAFETY: the pages are new.
-        unsafe { call_linux(libc::SYS_mprotect, &[guard + PAGE, KERNEL_STACK_SIZE, access]) }?;
+        unsafe {
+            call_linux(libc::SYS_mprotect, &[guard + page_size(), KERNEL_STACK_SIZE, access])
+        }?;
         Ok(guard)
     });
-    let stack = guard.map_err(|_| "there is no memory")? + PAGE + KERNEL_STACK_SIZE;
+    let stack = guard.map_err(|_| "there is no memory")? + page_size() + KERNEL_STACK_SIZE;
     arch::check_processor()?;
     // SAFETY: the caller vouches for the descriptors and the stack. The process has not forked yet.
     unsafe {
         configure_process(signal_stack)
             .map_err(|error| format!("Linux has refused a setting of the process: {error}"))?;
-        host::begin_machine()
-            .map_err(|_| "syscall user dispatch is missing; it came with Linux 5.11")?;
+        host::begin_machine().map_err(|_| arch::MISSING_TRAP)?;
     }
     arch::hide_processor();
     code_buffer::map();
@@ -220,7 +221,7 @@ impl Runner {
 
     /// The number of [ticks](crate::Trap::Tick) in all hosts, including those that have hit the kernel.
     pub fn ticks(self) -> u64 {
-        context::TICKS.load(std::sync::atomic::Ordering::Relaxed)
+        crate::traps::TICKS.load(std::sync::atomic::Ordering::Relaxed)
     }
 
     /// The pipes from and to the test.

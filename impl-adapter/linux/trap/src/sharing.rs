@@ -6,7 +6,7 @@
 
 #![expect(non_upper_case_globals, reason = "libc names the calls")]
 
-use crate::{Errno, PAGE, PROGRAM_AREA, Registers, Runner, call_linux, filter_calls, host};
+use crate::{Errno, PROGRAM_AREA, Registers, Runner, call_linux, filter_calls, host, page_size};
 use libc::{MAP_ANONYMOUS, MAP_FIXED, MAP_SHARED, SYS_madvise, SYS_mmap, SYS_mprotect, c_int};
 use std::fs::File;
 use std::io;
@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicI32, AtomicU64, Ordering::Relaxed};
 /// No address is used twice, so this limits the sum of all mappings that the allocator asks for.
 const RESERVE_SIZE: u64 = 1 << 40;
 /// Each address is its own position in the file.
-const FILE_SIZE: u64 = 1 << 47;
+const FILE_SIZE: u64 = crate::arch::ADDRESS_END;
 const READ_WRITE: u64 = (libc::PROT_READ | libc::PROT_WRITE) as u64;
 
 /// The unused part of the reserve. Its end is 0 while the memory is private.
@@ -158,7 +158,7 @@ fn parse_mapping(line: &str) -> Option<Mapping> {
     let access = words.next()?;
     let is_file = words.nth(2)? != "0";
     let is_needed = addresses.start >= PROGRAM_AREA.end
-        && !crate::memory::is_in_program(addresses.start, PAGE)
+        && !crate::memory::is_in_program(addresses.start, page_size())
         && !addresses.contains(&host::PRIVATE_STACK.load(Relaxed))
         && (access == "rw-p" || (access == "---p" && !is_file));
     is_needed.then(|| Mapping { addresses, is_file, is_readable: access == "rw-p" })
@@ -173,11 +173,12 @@ unsafe fn replace(mapping: &Mapping, page_map: &File) -> Result<(), Errno> {
     let Range { start, end } = mapping.addresses;
     let copy = map_without_file(end - start)?;
     let mut entries = [u64::MAX; BATCH];
-    for first in (start..end).step_by(BATCH * PAGE as usize).filter(|_| mapping.is_readable) {
-        let count = (BATCH as u64).min((end - first) / PAGE);
+    for first in (start..end).step_by(BATCH * page_size() as usize).filter(|_| mapping.is_readable)
+    {
+        let count = (BATCH as u64).min((end - first) / page_size());
         if !mapping.is_file {
             let file = page_map.as_raw_fd() as u64;
-            let arguments = [file, entries.as_mut_ptr() as u64, count * 8, first / PAGE * 8];
+            let arguments = [file, entries.as_mut_ptr() as u64, count * 8, first / page_size() * 8];
             // SAFETY: `entries` has the room.
             if unsafe { call_linux(libc::SYS_pread64, &arguments) }? < count * 8 {
                 return Err(libc::EIO);
@@ -185,7 +186,7 @@ unsafe fn replace(mapping: &Mapping, page_map: &File) -> Result<(), Errno> {
         }
         let mut address = first;
         for run in entries[..count as usize].chunk_by(|one, two| is_used(*one) == is_used(*two)) {
-            let size = run.len() as u64 * PAGE;
+            let size = run.len() as u64 * page_size();
             let arguments = [descriptor() as u64, address, size, address];
             match copy {
                 _ if !is_used(run[0]) => {}
@@ -223,7 +224,7 @@ const fn is_used(entry: u64) -> bool {
 pub(crate) unsafe fn serve_allocator(registers: &Registers) -> u64 {
     let (number, [address, length, third, flags, ..]) =
         (registers.call_number(), registers.arguments());
-    let length = length.next_multiple_of(PAGE);
+    let length = length.next_multiple_of(page_size());
     let discard = |advice: i32| {
         // SAFETY: the allocator has given up the content.
         unsafe { call_linux(SYS_madvise, &[address, length, advice as u64]) }

@@ -89,7 +89,7 @@ impl SimulatedSystem for SimulatedMaelstrom {
         if schism_linux_kernel::IS_SUPPORTED {
             Ok(())
         } else {
-            Err(Error::new("the simulated kernel needs Linux on x86-64 with glibc"))
+            Err(Error::new("the simulated kernel needs Linux on x86-64 or arm64 with glibc"))
         }
     }
 

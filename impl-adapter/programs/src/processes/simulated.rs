@@ -347,7 +347,9 @@ impl SimulatedSystem for SimulatedProcesses {
     fn validate(&self, claim: &Nemesis) -> Result<(), Error> {
         let system = &self.system;
         if !IS_SUPPORTED {
-            return Err(Error::new("the simulated kernel needs Linux on x86-64 with glibc"));
+            return Err(Error::new(
+                "the simulated kernel needs Linux on x86-64 or arm64 with glibc",
+            ));
         }
         system.verify_installed()?;
         system.verify_claimed_actions(claim)?;

@@ -1,6 +1,10 @@
 //! Tests of `schism-tokio` as its users see it.
 
-#![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+#![cfg(all(
+    target_os = "linux",
+    any(target_arch = "x86_64", target_arch = "aarch64"),
+    target_env = "gnu"
+))]
 #![expect(
     clippy::unwrap_used,
     clippy::disallowed_methods,

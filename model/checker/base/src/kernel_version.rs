@@ -68,6 +68,8 @@ behaviours! {
     7 => UnsavedTruncations,
     /// After a failed sync of a real file, another one saves nothing unless the file was written in between.
     7 => CleanAfterFailedSync,
+    /// In `smaps`, the data of a process counts as shared from its `fork` to its `exec`.
+    7 => SharedAfterFork,
 }
 
 /// A version of the simulated kernel. The default is the latest.

@@ -1,6 +1,10 @@
 //! Checks the catalog. Each mistake has a saved failure, which the correct service passes. With `SOAK=1`,
 //! a search also finds each mistake, and none in the correct service. `--nocapture` shows the reports.
-#![cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+#![cfg(all(
+    target_os = "linux",
+    any(target_arch = "x86_64", target_arch = "aarch64"),
+    target_env = "gnu"
+))]
 
 use catalog::Mistake;
 use schism::check::{CheckReport, CheckVerdict, RunVerdict};

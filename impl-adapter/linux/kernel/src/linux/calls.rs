@@ -36,6 +36,7 @@ pub(super) mod pidfd;
 pub(super) mod pipes;
 pub(super) mod poll;
 pub(super) mod processes;
+pub(super) mod replaced_code;
 pub(super) mod scheduling;
 pub(super) mod semaphores;
 pub(super) mod shared_memory;
@@ -45,6 +46,7 @@ pub(super) mod splice;
 pub(super) mod system;
 pub(super) mod threads;
 pub(super) mod timers;
+pub(super) mod vdso;
 
 use super::files::{AtFlags, Position, WORKING_DIRECTORY as HERE, WriteFlags};
 use super::{CallResult, Interruption, Kernel, arch, emit, fail};
@@ -341,7 +343,10 @@ fn process_call(kernel: &mut Kernel, call: &Call) -> CallResult<u64> {
         SYS_semtimedop => fn sys_semtimedop,
         SYS_semctl => fn sys_semctl,
 
-        SYS_clone => fn sys_clone,
+        SYS_clone => (flags, stack, parent_word, fourth, fifth) {
+            let [child_word, storage] = arch::order_clone_arguments([fourth, fifth]);
+            kernel.sys_clone(flags, stack, parent_word, child_word.cast(), storage)
+        },
         arch::SYS_fork => () fork(kernel, CloneFlags::NONE),
         arch::SYS_vfork => () fork(kernel, CloneFlags::MEMORY | CloneFlags::VFORK),
         SYS_execveat => fn sys_execveat,

@@ -34,6 +34,8 @@ pub(super) use paths::{AtFlags, WORKING_DIRECTORY};
 pub(super) use stamps::Stamps;
 pub(super) use syncs::RunningSync;
 
+pub(crate) use attributes::Status;
+
 use super::calls::clock::Clock;
 use super::host::computer::note_real_error;
 use super::host::used_files::FileUse;

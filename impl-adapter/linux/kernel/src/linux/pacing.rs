@@ -5,5 +5,6 @@ pub(super) mod endless_loops;
 pub(super) mod loops;
 pub(super) mod pace;
 pub(super) mod stalls;
+pub(super) mod stepper;
 pub(super) mod timed_loops;
 pub(super) mod wake_ups;

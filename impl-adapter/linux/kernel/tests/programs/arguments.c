@@ -158,9 +158,9 @@ static void settings(void) {
     read(timer, &count, sizeof count);
     SHOW(count);
 
-    int segment = shmget(IPC_PRIVATE, 3 << 12, 0600);
+    int segment = shmget(IPC_PRIVATE, 3 * getpagesize(), 0600);
     char *start = shmat(segment, NULL, 0);
-    mprotect(start + 4096, 4096, PROT_NONE);
+    mprotect(start + getpagesize(), 1, PROT_NONE);
     SHOW(mlock(start, 1) + msync(start, 1, MS_INVALIDATE));
     SHOW(shmdt(start) + shmctl(segment, IPC_STAT, &description));
     SHOW(description.shm_nattch);

@@ -506,7 +506,11 @@ static int return_without_frame(void (*handler)(int)) {
     if (child != 0) return status_of(child) & ~WCOREFLAG;
     sigaltstack(&(stack_t){.ss_sp = stack, .ss_size = sizeof stack}, NULL);
     sigaction(SIGSEGV, &(struct sigaction){.sa_handler = handler, .sa_flags = SA_ONSTACK}, NULL);
+#ifdef __aarch64__
+    __asm__ volatile("mov x8, %0; mov x0, 4096; mov sp, x0; svc 0; udf 0" : : "i"(SYS_rt_sigreturn));
+#else
     __asm__ volatile("mov $4096, %%rsp; syscall; ud2" : : "a"(SYS_rt_sigreturn));
+#endif
     __builtin_unreachable();
 }
 

@@ -154,7 +154,32 @@ static void *set_flag(void *flag) {
     return NULL;
 }
 
+// Whether the page at this address has data that another process shares. Redis asks this on arm64.
+static int is_shared_and_dirty(void *address) {
+    FILE *file = fopen("/proc/self/smaps", "r");
+    unsigned long start, end, size = 0;
+    int is_there = 0;
+    for (char line[512]; fgets(line, sizeof line, file);) {
+        if (sscanf(line, "%lx-%lx", &start, &end) == 2) is_there = start <= (unsigned long)address && (unsigned long)address < end;
+        if (is_there) sscanf(line, "Shared_Dirty: %lu", &size);
+    }
+    fclose(file);
+    return size > 0;
+}
+
+static void share_by_fork(void) {
+    int size = getpagesize(), status;
+    char *page = (char *)mmap(NULL, 3 * size, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0) + size;
+    mprotect(page, size, PROT_READ | PROT_WRITE);
+    *page = 1;
+    SHOW(is_shared_and_dirty(page));
+    if (fork() == 0) _exit(is_shared_and_dirty(page));
+    wait(&status);
+    SHOW(status);
+}
+
 static void memory(void) {
+    share_by_fork();
     struct { pthread_mutex_t lock; int count; } *shared =
         mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     pthread_mutexattr_t kind;

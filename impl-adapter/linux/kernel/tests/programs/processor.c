@@ -5,22 +5,16 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/mman.h>
 #include <time.h>
 #include <unistd.h>
 
-static volatile long is_done, rounds;
+#ifdef __aarch64__
+#include "processor_aarch64.h"
+#else
+#include "processor_x86_64.h"
+#endif
 
-static void random_numbers(void) {
-    unsigned long wide = 0, half = -1, word = -1, other;
-    unsigned char has_carry;
-    __asm__ volatile("rdrand %0; setc %1" : "=r"(wide), "=q"(has_carry));
-    __asm__ volatile("rdseed %k0" : "+r"(half));
-    __asm__ volatile("mov %0, %%r9; rdrand %%r9w; mov %%r9, %0" : "+r"(word) : : "r9");
-    /* These are the bytes of `rdrand`, inside another instruction. */
-    __asm__ volatile("mov $0xf0c70f, %0" : "=r"(other));
-    printf("%d %lx %lx %lx\n%lx\n", has_carry, half >> 32, word >> 16, other, wide ^ half ^ word);
-}
+static volatile long is_done, rounds;
 
 static void *end_later(void *unused) {
     usleep(30000);
@@ -41,25 +35,24 @@ static double now(void) {
 /* A round has about 18,000 instructions, which take 6 us. */
 static void work_for_a_while(void) {
     for (double start = now(); now() - start < 0.02; rounds++)
-        __asm__ volatile("mov $9000, %%ecx; 1: dec %%ecx; jnz 1b" : : : "rcx");
+        COUNT_DOWN(9000);
     printf("%ld\n", rounds);
 }
 
 static double cpu_time(void) { return clock() / 1e6; }
 
-static double counter(void) { return __builtin_ia32_rdtsc() / 1e9; }
-
 /* Prints the number of rounds of 100 us that fit into 5 ms on this clock. */
 static void measure_speed(double (*read)(void)) {
     int done = 0;
     for (double start = read(); read() - start < 0.005; done++)
-        __asm__ volatile("mov $150000, %%ecx; 1: dec %%ecx; jnz 1b" : : : "rcx");
+        COUNT_DOWN(150000);
     printf("%d\n", done);
 }
 
 static int compare(const void *one, const void *other) { return *(int *)one - *(int *)other; }
 
-static _Alignas(4096) char page[4096];
+/* It has whole pages of each size. */
+static _Alignas(1 << 16) char page[1 << 16];
 
 static void unprotect(int unused) { mprotect(page, sizeof page, PROT_READ | PROT_WRITE); }
 
@@ -67,8 +60,7 @@ static void unprotect(int unused) { mprotect(page, sizeof page, PROT_READ | PROT
 static unsigned long keep_across_fault(unsigned long value) {
     signal(SIGSEGV, unprotect);
     mprotect(page, sizeof page, PROT_NONE);
-    __asm__ volatile("movq %0, %%xmm0; jmp 1f; 1: incb (%1); jmp 2f; 2: movq %%xmm0, %0" : "+&r"(value) : "r"(page) : "xmm0", "memory");
-    return value;
+    return touch_with_vector(page, value);
 }
 
 /* Has indirect calls, globals, repetitions, faults, vectors and x87 in its rounds. Prints their result, and their time. */
@@ -78,9 +70,7 @@ static void work_in_many_ways(void) {
     unsigned long hash = 0;
     double start = now();
     for (; rounds < 3000; rounds++) {
-        char *place = text;
-        long length = rounds % 600;
-        __asm__ volatile("rep stosb" : "+D"(place), "+c"(length) : "a"(rounds) : "memory");
+        fill(text, rounds, rounds % 600);
         for (int index = 0; index < 40; index++) numbers[index] = (hash >> index) % 999;
         qsort(numbers, 40, sizeof(int), compare);
         snprintf(text, 50, "%f %Lf", numbers[7] / 3.0, numbers[9] / 7.0L);
@@ -97,7 +87,7 @@ static void time_itself(double (*clock)(void), double seconds, int makes_calls) 
         long left = iterations *= 3;
         if (makes_calls) getppid();
         start = clock();
-        __asm__ volatile("1: dec %0; jnz 1b" : "+r"(left));
+        COUNT_DOWN(left);
     } while (clock() - start < seconds);
     printf("%ld\n", iterations);
 }
@@ -108,7 +98,7 @@ static void extrapolate(void) {
     double start = now(), elapsed;
     do {
         done += next;
-        __asm__ volatile("1: dec %0; jnz 1b" : "+r"(next));
+        COUNT_DOWN(next);
         elapsed = now() - start;
         next = done * (10e-6 - elapsed) / elapsed + 4;
     } while (elapsed < 10e-6);
@@ -118,16 +108,15 @@ static void extrapolate(void) {
 /* Keeps changing two functions while it watches the clock. Only the page of the first is writable while it runs. */
 static void rewrite_code(void) {
     static __thread int wrong;
-    const int code = PROT_READ | PROT_EXEC;
-    unsigned char *pages = mmap(NULL, 8192, code | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    const int code = PROT_READ | PROT_EXEC, size = getpagesize();
+    unsigned char *pages = mmap(NULL, 2 * size, code | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     for (int round = 0; round < 6000; round++) {
-        unsigned char *page = pages + round / 3000 * 4096;
+        unsigned char *page = pages + round / 3000 * size;
         now();
         for (int value = 0; value < 3; value++) {
-            if (page != pages) mprotect(page, 4096, PROT_READ | PROT_WRITE);
-            /* mov eax, value; ret */
-            memcpy(page, (unsigned char[]){0xb8, value, 0, 0, 0, 0xc3}, 6);
-            if (page != pages) mprotect(page, 4096, code);
+            if (page != pages) mprotect(page, size, PROT_READ | PROT_WRITE);
+            write_function(page, value);
+            if (page != pages) mprotect(page, size, code);
             wrong += ((int (*volatile)(void))page)() != value;
         }
     }

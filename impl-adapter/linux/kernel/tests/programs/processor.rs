@@ -27,7 +27,8 @@ fn short_computing() -> Limits {
 fn the_random_numbers_of_the_processor_follow_the_seed() {
     let [one, same, other] =
         simulate_part("random", Limits::default(), [1, 1, 2]).map(|run| run.lines);
-    assert_eq!(one[0], "1 0 ffffffffffff f0c70f");
+    let fixed = if cfg!(target_arch = "x86_64") { "1 0 ffffffffffff f0c70f" } else { "1 d53b2400" };
+    assert_eq!(one[0], fixed);
     assert_eq!(one, same);
     assert_ne!(one, other);
 }
@@ -93,6 +94,7 @@ fn counted_instructions_follow_the_changes_of_their_code() {
 }
 
 #[test]
+#[cfg(target_arch = "x86_64")]
 fn threads_that_share_the_trap_of_cpuid_can_still_use_it() {
     let features = || std::arch::x86_64::__cpuid(1).ecx;
     let before = features();

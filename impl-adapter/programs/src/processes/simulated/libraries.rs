@@ -5,7 +5,9 @@ use schism_linux_kernel::ProgramCode;
 use std::path::{Path, PathBuf};
 
 /// The directories of the distribution's libraries.
-const SYSTEM_DIRECTORIES: [&str; 6] = [
+const SYSTEM_DIRECTORIES: [&str; 8] = [
+    "/lib/aarch64-linux-gnu",
+    "/usr/lib/aarch64-linux-gnu",
     "/lib/x86_64-linux-gnu",
     "/usr/lib/x86_64-linux-gnu",
     "/lib64",

@@ -1,22 +1,22 @@
 //! The kernel on x86-64.
 
+pub(crate) mod blocks;
 pub(crate) mod gdb;
 pub(crate) mod instructions;
-pub(crate) mod monitors;
 pub(crate) mod random_instructions;
 pub(crate) mod shortcuts;
 pub(crate) mod signal_frames;
-pub(crate) mod stepper;
 
 use crate::linux::calls::system::PROCESSORS;
+use crate::linux::files::Status;
 use crate::linux::{CallResult, Kernel, fail, unsupported};
 use framehop::x86_64::{CacheX86_64, UnwindRegsX86_64, UnwinderX86_64};
 use libc::EINVAL;
-use schism_linux_trap::{Context, Fault, Memory, Pointer, Registers};
+use schism_linux_trap::{Context, Fault, Memory, Plain, Pointer, Registers};
 
-/// The system calls that aarch64 lacks. A port gives each of them a number that no program can call.
+/// The system calls and the flag that aarch64 lacks.
 pub(crate) use libc::{
-    SYS_access, SYS_alarm, SYS_arch_prctl, SYS_chmod, SYS_chown, SYS_creat, SYS_dup2,
+    MAP_32BIT, SYS_access, SYS_alarm, SYS_arch_prctl, SYS_chmod, SYS_chown, SYS_creat, SYS_dup2,
     SYS_epoll_create, SYS_epoll_wait, SYS_eventfd, SYS_fork, SYS_futimesat, SYS_getdents,
     SYS_getpgrp, SYS_inotify_init, SYS_lchown, SYS_link, SYS_lstat, SYS_mkdir, SYS_mknod, SYS_open,
     SYS_pause, SYS_pipe, SYS_poll, SYS_readlink, SYS_rename, SYS_rmdir, SYS_select, SYS_signalfd,
@@ -26,16 +26,35 @@ pub(crate) use libc::{
 /// The machine of uname(2), and `AT_PLATFORM` of getauxval(3).
 pub(crate) const NAME: &str = "x86_64";
 pub(crate) const ELF_MACHINE: u16 = libc::EM_X86_64;
-/// `AT_HWCAP` and `AT_HWCAP2`. The second has only FSGSBASE.
-pub(crate) const FEATURES: [u64; 2] = [0x178b_fbff, 2];
+/// The number of words between the fields of `struct epoll_event`.
+pub(crate) const EPOLL_PADDING: usize = 0;
+/// The number of words of each time in `struct semid_ds`.
+pub(crate) const SEMAPHORE_TIME_WORDS: usize = 2;
 
 /// The instruction `int3`.
 pub(crate) const BREAKPOINT: u8 = 0xcc;
+/// The position in an instruction of the byte that a breakpoint replaces.
+pub(crate) const BREAKPOINT_OFFSET: u64 = 0;
 /// The instruction `int 3`, which causes the same signal.
 const LONG_BREAKPOINT: [u8; 2] = [0xcd, 0x03];
 
 pub(crate) type Unwinder = UnwinderX86_64<Vec<u8>>;
 pub(crate) type UnwindCache = CacheX86_64;
+
+/// `AT_HWCAP` and `AT_HWCAP2`. The second has only FSGSBASE.
+pub(crate) const fn features() -> [u64; 2] {
+    [0x178b_fbff, 2]
+}
+
+/// The place for the child's id and its thread pointer, from the last two arguments of clone(2).
+pub(crate) const fn order_clone_arguments(last: [Pointer<u8>; 2]) -> [Pointer<u8>; 2] {
+    last
+}
+
+/// The `struct stat`.
+pub(crate) const fn export_status(status: Status) -> Status {
+    Status { created: Plain::ZERO, ..status }
+}
 
 pub(crate) const fn is_breakpoint(fault: Fault) -> bool {
     fault.signal == libc::SIGTRAP && fault.code == libc::SI_KERNEL
@@ -46,6 +65,7 @@ pub(crate) const fn breakpoint_before(pc: u64) -> u64 {
     pc - 1
 }
 
+/// Takes the byte that a breakpoint would replace, after the one before it.
 pub(crate) fn ends_with_breakpoint(code: [u8; 2]) -> bool {
     code[1] == BREAKPOINT || code == LONG_BREAKPOINT
 }

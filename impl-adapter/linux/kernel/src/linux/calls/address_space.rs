@@ -1,9 +1,9 @@
 //! The layout of a process's memory. The kernel chooses all addresses itself, so they are equal in each run.
 
 use crate::linux::arch::shortcuts::{STUBS_SIZE, Shortcuts};
-use crate::linux::arch::stepper::KeptStepper;
 use crate::linux::debug::breakpoints::ArmedStalls;
-use schism_linux_trap::{Errno, PAGE, PROGRAM_AREA, Pages, Pointer};
+use crate::linux::pacing::stepper::KeptStepper;
+use schism_linux_trap::{Errno, PROGRAM_AREA, Pages, Pointer, page_size};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::PathBuf;
@@ -37,17 +37,12 @@ impl Layout {
     /// ThreadSanitizer accepts memory only in a few ranges. All of its versions have the first 512 GiB among them.
     pub(crate) const LOW: Layout = Layout { heap_start: 0x10_0000_0000, end: 0x7f_0000_0000 };
 
-    pub(crate) const fn vdso(self) -> u64 {
-        self.end - PAGE
+    pub(crate) fn vdso(self) -> u64 {
+        self.end - page_size()
     }
 
-    pub(crate) const fn stack_end(self) -> u64 {
+    pub(crate) fn stack_end(self) -> u64 {
         self.vdso() - STUBS_SIZE
-    }
-
-    /// The places for stubs: near executables with fixed addresses, and near all other code.
-    pub(crate) const fn stub_areas(self) -> [u64; 2] {
-        [0x10_0000, self.stack_end()]
     }
 }
 
@@ -139,6 +134,8 @@ pub(crate) struct AddressSpace {
     pub has_recorded_files: bool,
     /// See `MCL_FUTURE` in mlockall(2).
     pub locks_new_regions: bool,
+    /// Whether it began as a copy of another one.
+    pub is_forked: bool,
     /// Whether it has no process. Unless its host runs, that has no memory and waits for another program.
     pub is_unused: bool,
     /// Set if it only serves to be copied for [warm starts](crate::linux::host::warm_starts). Holds the id of its original process.

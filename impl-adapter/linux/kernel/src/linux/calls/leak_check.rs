@@ -12,6 +12,8 @@ use schism_linux_trap::{Pointer, bytes_of, from_bytes};
 pub(crate) const TRACER_FLAGS: i32 =
     libc::CLONE_VM | libc::CLONE_FS | libc::CLONE_FILES | libc::CLONE_UNTRACED;
 
+/// `PTRACE_GETREGS`, which newer processors lack.
+const GET_REGISTERS: u32 = 12;
 const GENERAL_REGISTERS: u64 = 1;
 
 fn general_registers(thread: &Thread) -> Vec<u8> {
@@ -42,7 +44,7 @@ impl Kernel {
         match request {
             libc::PTRACE_ATTACH => thread.is_stopped = true,
             libc::PTRACE_DETACH => thread.is_stopped = false,
-            libc::PTRACE_GETREGS => memory.write_bytes(data, &general_registers(thread))?,
+            GET_REGISTERS => memory.write_bytes(data, &general_registers(thread))?,
             libc::PTRACE_GETREGSET => {
                 let mut bytes = match set {
                     GENERAL_REGISTERS => general_registers(thread),

@@ -6,7 +6,8 @@ use crate::linux::diagnosis::symbols::Sections;
 use crate::linux::{CallResult, Kernel, arch, fail, unsupported};
 use libc::{ENOEXEC, PROT_NONE, PROT_READ, PROT_WRITE};
 use schism_linux_trap::{
-    Context, Errno, PAGE, PROGRAM_AREA, Pages, Plain, Pointer, bytes_of, from_bytes, plain_struct,
+    Context, Errno, PROGRAM_AREA, Pages, Plain, Pointer, bytes_of, from_bytes, page_size,
+    plain_struct,
 };
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -113,7 +114,7 @@ impl Executable {
         let is_valid = |it: &Segment| {
             it.file_size <= it.memory_size
                 && it.address.saturating_add(it.memory_size) <= PROGRAM_AREA.end
-                && it.address % PAGE == it.offset % PAGE
+                && it.address % page_size() == it.offset % page_size()
         };
         if executable.loaded().next().is_none() || !executable.loaded().all(is_valid) {
             return fail(ENOEXEC);
@@ -202,11 +203,16 @@ impl Kernel {
     fn map_executable(&mut self, executable: &Executable) -> Result<u64, Errno> {
         let mut shift = 0;
         if executable.header.kind == libc::ET_DYN {
-            let start = executable.loaded().map(|it| it.address / PAGE * PAGE).min().unwrap_or(0);
+            let start = executable
+                .loaded()
+                .map(|it| it.address / page_size() * page_size())
+                .min()
+                .unwrap_or(0);
             let end = executable.loaded().map(|it| it.address + it.memory_size).max().unwrap_or(0);
             let alignments = executable.loaded().map(|it| it.alignment);
-            let alignment = alignments.filter(|it| it.is_power_of_two()).fold(PAGE, u64::max);
-            let size = (end - start).saturating_add(alignment - PAGE);
+            let alignment =
+                alignments.filter(|it| it.is_power_of_two()).fold(page_size(), u64::max);
+            let size = (end - start).saturating_add(alignment - page_size());
             let room = self.space.find_room(size, self.space.layout.end)?;
             shift = room.start().next_multiple_of(alignment).wrapping_sub(start);
         }
@@ -216,7 +222,7 @@ impl Kernel {
             let protection =
                 rights.iter().filter(|it| segment.flags & it.0 != 0).map(|it| it.1).sum();
             let address = shift.wrapping_add(segment.address);
-            let padding = address % PAGE;
+            let padding = address % page_size();
             let whole = Pages::new(address - padding, padding + segment.memory_size)?;
             let pages = Pages::new(whole.start(), padding + segment.file_size)?;
             if segment.file_size == 0 {
@@ -268,10 +274,10 @@ impl Kernel {
         facts.extend(kinds.into_iter().zip(ids).map(|(kind, id)| [kind, id.into()]));
         facts.extend([
             [libc::AT_SYSINFO_EHDR, self.space.layout.vdso()],
-            [AT_MINSIGSTKSZ, PAGE],
-            [libc::AT_HWCAP, arch::FEATURES[0]],
-            [libc::AT_HWCAP2, arch::FEATURES[1]],
-            [libc::AT_PAGESZ, PAGE],
+            [AT_MINSIGSTKSZ, libc::MINSIGSTKSZ.max(4096) as u64],
+            [libc::AT_HWCAP, arch::features()[0]],
+            [libc::AT_HWCAP2, arch::features()[1]],
+            [libc::AT_PAGESZ, page_size()],
             [libc::AT_CLKTCK, 100],
             [libc::AT_FLAGS, 0],
             [libc::AT_SECURE, 0],

@@ -8,7 +8,7 @@ use crate::linux::host::computer::note_real_error;
 use crate::linux::{CallResult, Kernel, fail, report_hidden, unsupported};
 pub(crate) use crate::protocol::MEMORY_SIZE;
 use libc::{EINVAL, ENOMEM, PROT_EXEC, PROT_READ, PROT_WRITE};
-use schism_linux_trap::{Backing, Errno, PAGE, PROGRAM_AREA, Pages, Pointer};
+use schism_linux_trap::{Backing, Errno, PROGRAM_AREA, Pages, Pointer, page_size};
 use std::fs::File;
 use std::os::fd::{AsFd, AsRawFd};
 use std::rc::Rc;
@@ -24,7 +24,7 @@ flags!(MapFlags {
     NO_REPLACE = libc::MAP_FIXED_NOREPLACE,
     ANONYMOUS = libc::MAP_ANONYMOUS,
     NO_RESERVE = libc::MAP_NORESERVE,
-    LOW = libc::MAP_32BIT,
+    LOW = crate::linux::arch::MAP_32BIT,
     HUGE_PAGES = libc::MAP_HUGETLB,
     LOCKED = libc::MAP_LOCKED,
     GROWS_DOWN = libc::MAP_GROWSDOWN,
@@ -87,7 +87,7 @@ impl Kernel {
         if flags.has(MapFlags::FIXED) || flags.has(MapFlags::NO_REPLACE) {
             return Ok(pages_at(wish, length)?);
         }
-        let wished = Pages::new(wish.address() / PAGE * PAGE, length);
+        let wished = Pages::new(wish.address() / page_size() * page_size(), length);
         let end = if flags.has(MapFlags::LOW) { 1 << 31 } else { self.space.layout.end };
         match wished {
             Ok(pages) if pages.end() <= PROGRAM_AREA.end && self.space.is_free(pages) => Ok(pages),
@@ -107,7 +107,7 @@ impl Kernel {
     ) -> CallResult<u64> {
         let is_shared = flags.has(MapFlags::SHARED);
         if length == 0
-            || !offset.is_multiple_of(PAGE)
+            || !offset.is_multiple_of(page_size())
             || !(is_shared || flags.has(MapFlags::PRIVATE))
         {
             return fail(EINVAL);
@@ -239,7 +239,7 @@ impl Kernel {
         if length == 0 {
             return Ok(());
         }
-        let first = start / PAGE * PAGE;
+        let first = start / page_size() * page_size();
         let pages = self.mapped_pages(Pointer::new(first), length.saturating_add(start - first))?;
         for part in self.space.parts(pages).collect::<Vec<_>>() {
             self.space.insert(Region { is_locked, ..part });
@@ -298,7 +298,7 @@ impl Kernel {
         length: u64,
         result: Pointer<u8>,
     ) -> CallResult {
-        let count = self.mapped_pages(start, length)?.size() / PAGE;
+        let count = self.mapped_pages(start, length)?.size() / page_size();
         Ok(self.memory.write_bytes(result, &vec![1; count as usize])?)
     }
 
@@ -344,10 +344,10 @@ impl Kernel {
 
     /// brk(2). It fails by returning the old end of the heap.
     pub(crate) fn sys_brk(&mut self, wish: u64) -> CallResult<u64> {
-        let old = self.space.heap_end.next_multiple_of(PAGE);
+        let old = self.space.heap_end.next_multiple_of(page_size());
         let start = self.space.layout.heap_start;
         if (start..start + 8 * MEMORY_SIZE).contains(&wish) {
-            let new = wish.next_multiple_of(PAGE);
+            let new = wish.next_multiple_of(page_size());
             let pages = Pages::new(old.min(new), old.abs_diff(new))?;
             if new < old {
                 self.unmap(pages)?;

@@ -5,7 +5,7 @@ use super::descriptors::{Body, Descriptor, ObjectId, OpenFlags};
 use super::poll::{CLOSED, Events, FAILED, READABLE, WRITABLE, events_if};
 use super::threads::Wait;
 use crate::linux::{CallResult, Interruption, Kernel, NEVER, fail, unsupported};
-use schism_linux_trap::{Errno, PAGE, Pointer};
+use schism_linux_trap::{Errno, Pointer, page_size};
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -283,7 +283,7 @@ impl Kernel {
     pub(crate) fn resize_pipe(&mut self, id: ObjectId, size: Option<u32>) -> CallResult<i32> {
         let end = self.pipe_end(id)?.clone();
         let mut pipe = end.pipe.borrow_mut();
-        match size.map(|size| u64::from(size).max(PAGE).next_power_of_two() as usize) {
+        match size.map(|size| u64::from(size).max(page_size()).next_power_of_two() as usize) {
             Some(size) if size > 1 << 31 => return fail(libc::EINVAL),
             Some(size) if size > CAPACITY_MAX => return fail(libc::EPERM),
             Some(size) if size < pipe.bytes.len() => return fail(libc::EBUSY),

@@ -7,6 +7,7 @@ use super::processes::Process;
 use super::signals::SignalSet;
 use super::threads::Wait;
 use crate::Nanoseconds;
+use crate::linux::arch::EPOLL_PADDING;
 use crate::linux::{CallResult, Interruption, Kernel, MILLISECOND, NEVER, fail};
 use schism_linux_trap::{Errno, Pointer, plain_struct};
 use std::collections::VecDeque;
@@ -26,8 +27,8 @@ pub(crate) const fn events_if(condition: bool, events: Events) -> Events {
 }
 
 plain_struct! {
-    /// `struct epoll_event`, which is packed.
-    pub(crate) struct EpollEvent { events: Events, data: [u32; 2] }
+    /// `struct epoll_event`.
+    pub(crate) struct EpollEvent { events: Events, padding: [u32; EPOLL_PADDING], data: [u32; 2] }
 }
 
 plain_struct! {
@@ -188,7 +189,7 @@ impl Kernel {
             }
             _ => return fail(libc::EINVAL),
         }
-        if let Some(EpollEvent { events, data }) = event {
+        if let Some(EpollEvent { events, data, .. }) = event {
             let watch = Watch { epoll, descriptor, interest: events | CLOSED | FAILED, data };
             self.descriptors[id].watches.push(watch);
             self.trigger(id, watch, self.events(id));
@@ -218,7 +219,7 @@ impl Kernel {
             let Some(index) = self.find_watch(epoll, id, descriptor) else { continue };
             let Watch { interest, data, .. } = self.descriptors[id].watches[index];
             let events @ 1.. = self.events(id) & interest else { continue };
-            self.memory.write(list.at(count), EpollEvent { events, data })?;
+            self.memory.write(list.at(count), EpollEvent { events, padding: [0; _], data })?;
             if interest & libc::EPOLLONESHOT as Events != 0 {
                 self.descriptors[id].watches[index].interest = 0;
             } else if interest & libc::EPOLLET as Events == 0 {

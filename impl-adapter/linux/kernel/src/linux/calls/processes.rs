@@ -398,6 +398,7 @@ impl Kernel {
                 let mut space = self.space.clone();
                 space.page_map = None;
                 space.image = None;
+                space.is_forked = true;
                 space.lock_all(false, false);
                 self.processes.spaces.insert(host, space);
                 Ok(host)

@@ -4,6 +4,7 @@ use super::clock::{Clock, Timespec};
 use super::processes::Id;
 use super::shared_memory::CreateFlags;
 use super::threads::{Thread, Wait};
+use crate::linux::arch::SEMAPHORE_TIME_WORDS;
 use crate::linux::{CallResult, Kernel, SECOND, fail, unsupported};
 use libc::{EAGAIN, EINVAL, ERANGE};
 use schism_linux_trap::{Errno, Plain, Pointer, plain_struct};
@@ -27,9 +28,9 @@ plain_struct! {
         owners: [u32; 4],
         mode: u32,
         unused: [u64; 3],
-        /// The time of the last operation and of the last other change, each followed by padding.
-        operated: [u64; 2],
-        changed: [u64; 2],
+        /// The time of the last operation and of the last other change, each with its padding.
+        operated: [u64; SEMAPHORE_TIME_WORDS],
+        changed: [u64; SEMAPHORE_TIME_WORDS],
         size: u64,
         reserved: [u64; 2],
     }
@@ -165,14 +166,14 @@ impl Kernel {
             None if !is_private && !flags.has(CreateFlags::CREATE) => fail(libc::ENOENT),
             None if size > 0 => {
                 let [user, group] = self.owner_of(0);
-                let description = Description {
+                let mut description = Description {
                     key,
                     owners: [user, group, user, group],
                     mode: flags.0 as u32 & 0o777,
-                    changed: [self.wall_seconds(), 0],
                     size: size as u64,
                     ..Plain::ZERO
                 };
+                description.changed[0] = self.wall_seconds();
                 let set = Set {
                     description,
                     semaphores: vec![Semaphore::default(); size],

@@ -6,7 +6,7 @@ use super::memory::MapFlags;
 use super::processes::Id;
 use crate::linux::{CallResult, Kernel, fail, unsupported};
 use libc::EINVAL;
-use schism_linux_trap::{PAGE, Plain, Pointer, plain_struct};
+use schism_linux_trap::{Plain, Pointer, page_size, plain_struct};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::rc::Rc;
@@ -125,7 +125,7 @@ impl Kernel {
         let file = Rc::clone(&segment.file);
         let source = Some(Rc::clone(&segment.source));
         let placement = if wish.is_null() { MapFlags::NONE } else { MapFlags::NO_REPLACE };
-        let excess = if flags.has(AttachFlags::ROUND) { wish.address() % PAGE } else { 0 };
+        let excess = if flags.has(AttachFlags::ROUND) { wish.address() % page_size() } else { 0 };
         let wish = Pointer::new(wish.address() - excess);
         let pages = self.place(wish, size, placement).map_err(|_| EINVAL)?;
         let writing = if flags.has(AttachFlags::READ_ONLY) { 0 } else { libc::PROT_WRITE };

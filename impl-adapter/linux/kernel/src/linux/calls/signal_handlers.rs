@@ -2,13 +2,14 @@
 //! may change; see sigreturn(2). Go preempts goroutines that way, and Java catches null pointers.
 
 use super::processes::Change;
-use super::signals::{Effect, SignalInfo, bit};
-use crate::linux::{CallResult, Kernel, fail};
+use super::signals::{Action, ActionFlags, Effect, SignalInfo, SignalSet, bit};
+use crate::linux::arch::signal_frames::{RED_ZONE, frame_start};
+use crate::linux::{CallResult, Interruption, Kernel, fail};
 use crate::{Ending, crash_signal_name};
-use schism_linux_trap::{Fault, Plain, Pointer, plain_struct};
+use schism_linux_trap::{Errno, Fault, Plain, Pointer, plain_struct};
 
 /// The signal that Linux raises if it cannot write or read a frame.
-pub(crate) const BAD_FRAME: Fault =
+const BAD_FRAME: Fault =
     Fault { signal: libc::SIGSEGV, code: libc::SI_KERNEL, address: Pointer::NULL, details: [0; 2] };
 
 plain_struct! {
@@ -32,6 +33,19 @@ impl SignalStack {
             None => SignalStack { flags: libc::SS_DISABLE, ..Plain::ZERO },
         }
     }
+}
+
+/// The content of a frame, apart from the registers.
+#[derive(Clone, Copy)]
+pub(crate) struct Delivery {
+    pub info: SignalInfo,
+    pub fault: Option<Fault>,
+    pub action: Action,
+    /// The mask and the stack for signals that the thread has had.
+    pub mask: SignalSet,
+    pub stack: SignalStack,
+    /// The address below which the frame lies.
+    pub top: u64,
 }
 
 impl Kernel {
@@ -100,6 +114,43 @@ impl Kernel {
             Err(_) if info.signal == libc::SIGSEGV => self.crash(libc::SIGSEGV),
             Err(_) => self.handle_fault(BAD_FRAME),
         }
+    }
+
+    fn push_frame(&mut self, info: SignalInfo, fault: Option<Fault>) -> Result<(), Errno> {
+        let slot = self.processes.current().signals.action(info.signal);
+        let action = *slot;
+        if action.has(ActionFlags::RESET) {
+            slot.handler = libc::SIG_DFL as u64;
+        }
+        let thread = self.threads.current();
+        let (own, pointer) = (thread.signals.stack, thread.context.registers.sp());
+        let top = match own {
+            Some(stack) if action.has(ActionFlags::ON_STACK) && !stack.contains(pointer) => {
+                stack.top()
+            }
+            _ => pointer.wrapping_sub(RED_ZONE),
+        };
+        let start = frame_start(top, &thread.context);
+        if own.is_some_and(|stack| stack.contains(top) && !stack.contains(start)) {
+            return Err(libc::EFAULT);
+        }
+        let mask = thread.signals.saved_mask.unwrap_or(thread.signals.mask());
+        let stack = SignalStack::describe(own, pointer);
+        self.write_frame(&Delivery { info, fault, action, mask, stack, top })?;
+        let signals = &mut self.threads.current().signals;
+        signals.saved_mask = None;
+        let deferred = if action.has(ActionFlags::NO_DEFER) { 0 } else { bit(info.signal) };
+        signals.set_mask(signals.mask() | action.mask | deferred);
+        Ok(())
+    }
+
+    /// sigreturn(2). Its result is the old value of the register for results.
+    pub(crate) fn sys_rt_sigreturn(&mut self) -> CallResult<u64> {
+        match self.read_frame() {
+            Ok(mask) => self.threads.current().signals.set_mask(mask),
+            Err(_) => self.handle_fault(BAD_FRAME).ok_or(Interruption::Gone)?,
+        }
+        Ok(self.threads.current().context.registers.result())
     }
 
     /// sigaltstack(2).

@@ -9,7 +9,7 @@ use super::processes::Id;
 use crate::Nanoseconds;
 use crate::linux::{CallResult, Kernel, SECOND, arch, fail};
 use libc::{EINVAL, EPERM, RLIM_INFINITY};
-use schism_linux_trap::{Errno, PAGE, Plain, Pointer, plain_struct};
+use schism_linux_trap::{Errno, Plain, Pointer, page_size, plain_struct};
 
 pub(crate) const PROCESSORS: u64 = 2;
 /// The version of Linux.
@@ -95,7 +95,7 @@ impl Settings {
     }
 
     /// Whether Linux would write a core file if this signal ended the process; see core(5).
-    pub(crate) const fn dumps_core(&self, signal: i32) -> bool {
+    pub(crate) fn dumps_core(&self, signal: i32) -> bool {
         use libc::{
             SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGQUIT, SIGSEGV, SIGSYS, SIGTRAP, SIGXCPU, SIGXFSZ,
         };
@@ -112,7 +112,7 @@ impl Settings {
                 | SIGXCPU
                 | SIGXFSZ
         );
-        is_crash && self.is_dumpable && self.limits[libc::RLIMIT_CORE as usize].soft >= PAGE
+        is_crash && self.is_dumpable && self.limits[libc::RLIMIT_CORE as usize].soft >= page_size()
     }
 }
 

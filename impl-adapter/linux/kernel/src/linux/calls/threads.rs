@@ -324,8 +324,9 @@ impl Kernel {
             Err(Interruption::Error(error)) => -i64::from(error),
             Err(Interruption::Restart) if self.restarts_call() => {
                 // The thread runs the instruction again after the handler.
-                self.threads.current().context.registers.repeat_call();
-                call.number
+                let registers = &mut self.threads.current().context.registers;
+                registers.repeat_call();
+                registers.result() as i64
             }
             Err(Interruption::Restart) => -i64::from(libc::EINTR),
             Err(Interruption::Unsupported(detail)) => {
@@ -420,7 +421,7 @@ impl Kernel {
                     // The instruction cannot be repeated, so it gives the time at the end of the sleep.
                     let sleep = self.end_round(true);
                     let counter = self.read_counter() + sleep;
-                    self.threads.current().context.registers.set_counter(counter);
+                    self.threads.current().context.set_counter(counter);
                     self.pace_reading();
                     if sleep > 0 || self.pause_for_pace().is_some() {
                         self.event.calls += 1;

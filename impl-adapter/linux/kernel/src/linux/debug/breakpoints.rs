@@ -4,7 +4,7 @@
 //! without them. The other breakpoints are the points of [stalls](crate::linux::pacing::stalls).
 
 use super::program_code::file_id;
-use crate::linux::arch::BREAKPOINT;
+use crate::linux::arch::{BREAKPOINT, BREAKPOINT_OFFSET};
 use crate::linux::calls::address_space::Region;
 use crate::linux::pacing::stalls::{StallState, Visit};
 use crate::linux::{Kernel, arch};
@@ -72,8 +72,10 @@ impl Kernel {
     /// Reads code of the running process, without the breakpoints in it.
     pub(crate) fn read_code(&self, address: u64) -> Option<[u8; 8]> {
         let mut code: [u8; 8] = self.memory.read(Pointer::new(address)).ok()?;
-        for (armed, (_, byte)) in self.space.stalls.armed.range(address..address + 8) {
-            code[(armed - address) as usize] = *byte;
+        for (armed, (_, byte)) in
+            self.space.stalls.armed.range(address..address + 8 - BREAKPOINT_OFFSET)
+        {
+            code[(armed + BREAKPOINT_OFFSET - address) as usize] = *byte;
         }
         if let Some((_, original)) = self.unprobed_code::<8>(address) {
             let probes = code.iter_mut().zip(original).filter(|(byte, _)| **byte == BREAKPOINT);
@@ -137,16 +139,17 @@ impl Kernel {
     /// Removes a probe from the running process, and moves the thread back there. Returns `None` for a breakpoint
     /// of the program itself.
     fn pass_probe(&mut self, address: u64) -> Option<()> {
-        let (before, code) = self.unprobed_code::<2>(address - 1)?;
+        let byte = Pointer::<u8>::new(address + BREAKPOINT_OFFSET);
+        let (before, code) = self.unprobed_code::<2>(byte.address() - 1)?;
         if arch::ends_with_breakpoint(code) {
             return None;
         }
         // The test may have removed it from the file since the trap.
-        if self.memory.read(Pointer::<u8>::new(address)).ok()? == BREAKPOINT {
-            self.write_code(Pointer::new(address), &code[1..]).ok()?;
+        if self.memory.read(byte).ok()? == BREAKPOINT {
+            self.write_code(byte, &code[1..]).ok()?;
         }
         self.threads.current().context.registers.set_pc(address);
-        self.code.breakpoints.reached.push(before + 1);
+        self.code.breakpoints.reached.push(before + 1 - BREAKPOINT_OFFSET as u32);
         Some(())
     }
 
@@ -174,32 +177,32 @@ impl Kernel {
         }
     }
 
-    /// Writes single bytes of code, in the order of their addresses. Each region is unprotected only once.
+    /// Writes the bytes that breakpoints replace, in the order of their instructions. Each region is unprotected only once.
     fn patch_code(&self, bytes: &[(u64, u8)]) {
         let region_of = |address: u64| self.space.region_at(Pointer::new(address));
         let start_of = |address: u64| region_of(address).map(|region| region.pages.start());
         // The callers have just read these bytes, so the pages are mapped, and nothing fails.
         for group in bytes.chunk_by(|one, two| start_of(one.0) == start_of(two.0)) {
             if let [(address, byte)] = *group {
-                let _ = self.write_code(Pointer::new(address), &[byte]);
+                let _ = self.write_code(Pointer::new(address + BREAKPOINT_OFFSET), &[byte]);
             } else if let Some(&Region { pages, protection, .. }) = region_of(group[0].0) {
                 let _ = self.memory.protect(pages, protection | libc::PROT_WRITE);
                 group.iter().for_each(|(address, byte)| {
-                    _ = self.memory.write(Pointer::new(*address), *byte);
+                    _ = self.memory.write_code(Pointer::new(address + BREAKPOINT_OFFSET), &[*byte]);
                 });
                 let _ = self.memory.protect(pages, protection);
             }
         }
     }
 
-    /// The first byte of the instruction of a point. `None` if the program has unloaded or replaced that code.
+    /// The byte of a point that its breakpoint replaces. `None` if the program has unloaded or replaced that code.
     fn byte_of_point(&self, address: u64, place: Option<u32>) -> Option<u8> {
         let region = self.space.region_at(Pointer::new(address))?;
         let is_there = match place {
             Some(_) => region.source.is_some() && region.protection & libc::PROT_EXEC != 0,
             None => self.is_monitor(address),
         };
-        self.memory.read(Pointer::new(address)).ok().filter(|_| is_there)
+        self.memory.read(Pointer::new(address + BREAKPOINT_OFFSET)).ok().filter(|_| is_there)
     }
 
     fn write_breakpoints(&mut self, mut points: Vec<(u64, Option<u32>)>) {

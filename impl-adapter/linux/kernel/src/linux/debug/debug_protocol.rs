@@ -106,7 +106,7 @@ pub(crate) enum Query {
     Read(u64, usize),
     /// Returns whether it has succeeded, as the following ones do.
     Write(u64, Vec<u8>),
-    SetRegisters(ThreadState),
+    SetRegisters(Box<ThreadState>),
     /// Runs a thread alone up to one of these addresses, for a function call of the debugger.
     Call(i32, BTreeSet<u64>),
 }

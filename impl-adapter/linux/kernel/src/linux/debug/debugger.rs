@@ -7,15 +7,15 @@ use super::debug_protocol::{
     LogEntry, MappedFile, Mapping, Point, PointKind, ProcessState, Query, Stop, StopCause,
     ThreadState, Traps, Watch,
 };
-use crate::linux::arch::BREAKPOINT;
 use crate::linux::arch::instructions::{INSTRUCTION_SIZE_MAX, faulting_access};
+use crate::linux::arch::{BREAKPOINT, BREAKPOINT_OFFSET};
 use crate::linux::calls::address_space::Region;
 use crate::linux::calls::arguments::Call;
 use crate::linux::calls::processes::{Id, Process, Program};
 use crate::linux::calls::threads::Thread;
 use crate::linux::host::instance::DebugChannel;
 use crate::linux::{Kernel, OUTPUTS};
-use schism_linux_trap::{Fault, PAGE, Pages, Pointer, Trap, bytes_of, from_bytes};
+use schism_linux_trap::{Fault, Pages, Pointer, Trap, bytes_of, from_bytes, page_size};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -206,7 +206,7 @@ impl Kernel {
 
     fn insert_breakpoints(&mut self) {
         for address in &self.code.debugger.traps.breakpoints {
-            let place = Pointer::new(*address);
+            let place = Pointer::new(address.wrapping_add(BREAKPOINT_OFFSET));
             // The code may not be loaded yet.
             let is_code = |it: &Region| it.protection & libc::PROT_EXEC != 0;
             if !self.code.debugger.replaced.contains_key(address)
@@ -221,9 +221,10 @@ impl Kernel {
 
     fn remove_breakpoints(&mut self) {
         for (address, byte) in std::mem::take(&mut self.code.debugger.replaced) {
+            let place = Pointer::new(address + BREAKPOINT_OFFSET);
             // A compiler at run time may have replaced the code.
-            if self.memory.read(Pointer::new(address)) == Ok(BREAKPOINT) {
-                self.write_code(Pointer::new(address), &[byte]).expect("it was written before");
+            if self.memory.read(place) == Ok(BREAKPOINT) {
+                self.write_code(place, &[byte]).expect("it was written before");
             }
         }
     }
@@ -239,8 +240,8 @@ impl Kernel {
     fn watched_pages(&self) -> BTreeMap<u64, [i32; 2]> {
         let mut pages = BTreeMap::new();
         for watch in &self.code.debugger.traps.watches {
-            let addresses = watch.address / PAGE * PAGE..watch.address + watch.length;
-            for page in addresses.step_by(PAGE as usize) {
+            let addresses = watch.address / page_size() * page_size()..watch.address + watch.length;
+            for page in addresses.step_by(page_size() as usize) {
                 if let Some(region) = self.space.region_at(Pointer::new(page)) {
                     let [_, reduced] = pages.entry(page).or_insert([region.protection; 2]);
                     *reduced &= if watch.on_read { libc::PROT_NONE } else { !libc::PROT_WRITE };
@@ -255,7 +256,7 @@ impl Kernel {
         let (mut pages, memory) = (self.watched_pages(), self.memory);
         let protect = |page: u64, protection: i32| {
             // Ignore errors: the page is mapped, and has had at least these rights.
-            let _ = Pages::new(page, PAGE).and_then(|page| memory.protect(page, protection));
+            let _ = Pages::new(page, page_size()).and_then(|page| memory.protect(page, protection));
         };
         loop {
             pages.iter().for_each(|(page, [_, reduced])| protect(*page, *reduced));
@@ -265,7 +266,7 @@ impl Kernel {
             let Trap::Fault(fault @ Fault { signal: libc::SIGSEGV, .. }) = trap else {
                 return Some(trap);
             };
-            if pages.remove(&(fault.address.address() / PAGE * PAGE)).is_none() {
+            if pages.remove(&(fault.address.address() / page_size() * page_size())).is_none() {
                 return Some(trap);
             }
             let accessed = self.accessed_watches(fault);
@@ -328,7 +329,8 @@ impl Kernel {
         let mut bytes = Vec::new();
         while bytes.len() < length {
             let next = Pointer::new(address).at(bytes.len());
-            let part = (length - bytes.len()).min((PAGE - next.address() % PAGE) as usize);
+            let part =
+                (length - bytes.len()).min((page_size() - next.address() % page_size()) as usize);
             if self.memory.append(next, part, &mut bytes).is_err() {
                 break;
             }

@@ -28,11 +28,6 @@ impl Executable {
         segment.offset.checked_add(address - segment.address)
     }
 
-    /// Whether [`Executable::function_at`] can find any.
-    pub(crate) fn has_unwind_table(&self) -> bool {
-        self.segments.iter().any(|segment| segment.kind == libc::PT_GNU_EH_FRAME)
-    }
-
     /// The table for unwinding, and its number of entries.
     fn unwind_table(&self) -> Option<(&Segment, u32)> {
         /// The version, and the encodings that all linkers use: each number has four bytes.

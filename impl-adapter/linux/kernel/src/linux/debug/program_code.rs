@@ -2,13 +2,13 @@
 //! functions and basic blocks, and the instructions between which threads can race.
 
 use crate::code::{FilePlaces, ProbedCopy};
-use crate::linux::arch::BREAKPOINT;
 use crate::linux::arch::instructions::Instruction;
+use crate::linux::arch::{BREAKPOINT, BREAKPOINT_OFFSET};
 use crate::linux::calls::loader::{Executable, read_part};
 use crate::linux::diagnosis::symbols::Sections;
 use crate::{FileId, Function, NeededLibraries, ProbedFile, StallPoints};
 use schism_files_tracer::MemoryFolder;
-use schism_linux_trap::{PAGE, from_bytes};
+use schism_linux_trap::{from_bytes, page_size};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::ops::Range;
@@ -81,8 +81,12 @@ impl ProgramCode {
         let (id, length) = (file_id(&executable.file)?, executable.file.metadata().ok()?.len());
         let code = executable.loaded().filter(|it| it.flags & libc::PF_X != 0);
         let segment = code.max_by_key(|it| it.file_size)?;
-        let start = segment.offset / PAGE * PAGE;
-        let end = segment.offset.checked_add(segment.file_size)?.next_multiple_of(PAGE).min(length);
+        let start = segment.offset / page_size() * page_size();
+        let end = segment
+            .offset
+            .checked_add(segment.file_size)?
+            .next_multiple_of(page_size())
+            .min(length);
         let range = u32::try_from(start).ok()?..u32::try_from(end).ok()?;
         let text = read_part(&executable.file, start, range.len()).ok()?;
         let sections = Sections::of(&executable.file);
@@ -116,6 +120,11 @@ impl ProgramCode {
     fn code_from(&self, place: u32) -> &[u8] {
         let file = self.file_of(place);
         &file.text[(place - file.places.start) as usize..]
+    }
+
+    /// The byte that a breakpoint at this place replaces.
+    fn replaced_byte(&self, place: u32) -> u8 {
+        self.code_from(place)[BREAKPOINT_OFFSET as usize]
     }
 
     /// The index of the function that has this place, and the offset of the place in its file.
@@ -152,14 +161,18 @@ impl ProgramCode {
     #[must_use]
     pub fn blocks(&self, function: &Function) -> BTreeSet<u32> {
         let mut starts = BTreeSet::new();
-        for instruction in self.instructions(function) {
+        let instructions = self.instructions(function);
+        for instruction in &instructions {
             let target = instruction.jump_target();
             if target.is_some() || instruction.always_leaves() {
                 let places = target.into_iter().chain([instruction.end()]);
                 starts.extend(places.filter_map(|place| u32::try_from(place).ok()));
             }
         }
-        starts.retain(|start| function.code.contains(start));
+        // Constants may follow a jump.
+        starts.retain(|start| {
+            instructions.binary_search_by_key(&u64::from(*start), Instruction::address).is_ok()
+        });
         starts
     }
 
@@ -198,7 +211,7 @@ impl ProgramCode {
         let places = locks.flat_map(|it| [it.address() as u32, it.end() as u32]);
         places
             .filter(|place| {
-                function.code.contains(place) && self.code_from(*place)[0] != BREAKPOINT
+                function.code.contains(place) && self.replaced_byte(*place) != BREAKPOINT
             })
             .collect()
     }
@@ -208,7 +221,7 @@ impl ProgramCode {
     pub fn stall_points(&self, places: &[u32]) -> StallPoints {
         let of_file = |file: &CodeFile| {
             let is_usable =
-                |it: &&u32| file.places.contains(it) && self.code_from(**it)[0] != BREAKPOINT;
+                |it: &&u32| file.places.contains(it) && self.replaced_byte(**it) != BREAKPOINT;
             let offsets = places.iter().filter(is_usable).map(|place| place - file.base).collect();
             FilePlaces { file: file.id, base: file.base, offsets }
         };
@@ -223,13 +236,14 @@ impl ProgramCode {
         for file in &self.files {
             let mut text = file.text.clone();
             for place in places.iter().filter(|place| file.places.contains(place)) {
-                text[(place - file.places.start) as usize] = BREAKPOINT;
+                text[(place - file.places.start) as usize + BREAKPOINT_OFFSET as usize] =
+                    BREAKPOINT;
             }
             let path = _folder.path().join(format!("probes-{}", file.base));
             let (copy, start) =
                 (File::create_new(&path).ok()?, u64::from(file.places.start - file.base));
             copy.write_all_at(&text, start).ok()?;
-            let code = start..(start + text.len() as u64).next_multiple_of(PAGE);
+            let code = start..(start + text.len() as u64).next_multiple_of(page_size());
             copies.push(copy);
             described.push(ProbedCopy { original: file.id, base: file.base, path, code });
         }
@@ -241,7 +255,10 @@ impl ProgramCode {
         for (file, copy) in self.files.iter().zip(&probes.copies) {
             for place in places.iter().filter(|place| file.places.contains(place)) {
                 // After an error, the breakpoint only costs time.
-                let _ = copy.write_all_at(&self.code_from(*place)[..1], (place - file.base).into());
+                let _ = copy.write_all_at(
+                    &[self.replaced_byte(*place)],
+                    u64::from(place - file.base) + BREAKPOINT_OFFSET,
+                );
             }
         }
     }

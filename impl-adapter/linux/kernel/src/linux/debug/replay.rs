@@ -7,6 +7,7 @@ mod core_file;
 mod cursor;
 mod gdb;
 mod libraries;
+mod registers;
 mod stub;
 mod timeline;
 

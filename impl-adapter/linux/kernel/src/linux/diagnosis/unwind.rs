@@ -9,7 +9,7 @@ use crate::linux::calls::processes::Id;
 use crate::linux::{Kernel, arch};
 use crate::stack::{Call, Frame, Stack, crash_signal_name};
 use framehop::{ExplicitModuleSectionInfo, FrameAddress, Module};
-use schism_linux_trap::{PAGE, Pointer, Registers};
+use schism_linux_trap::{Pointer, Registers, page_size};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -97,7 +97,8 @@ impl Kernel {
             let address = place.address_for_lookup();
             let region = self.space_of(process).region_at(Pointer::new(address)).cloned();
             let mut call = Call::Named(Frame::default());
-            let is_in_vdso = address / PAGE == self.space_of(process).layout.vdso() / PAGE;
+            let is_in_vdso =
+                address / page_size() == self.space_of(process).layout.vdso() / page_size();
             let caller =
                 match region.filter(|it| it.protection & libc::PROT_EXEC != 0 && !is_in_vdso) {
                     None if place.is_return_address() => break,

@@ -27,7 +27,7 @@ const BLOCKS: u64 = 1 << 28;
 pub(super) const FOREIGN: u64 = 1 << 31;
 
 plain_struct! {
-    /// `struct stat`.
+    /// The status of a file, in the layout of `struct stat` on x86-64.
     pub(crate) struct Status {
         device: u64,
         inode: u64,
@@ -258,7 +258,7 @@ impl Kernel {
         let size = if real.st_mode & S_IFMT == S_IFDIR { BLOCK } else { real.st_size as u64 };
         let sectors = size.div_ceil(BLOCK) * 8;
         let status = Status {
-            links: real.st_nlink,
+            links: real.st_nlink as _,
             size,
             sectors,
             ..self.made_up_status(number, real.st_mode)
@@ -411,13 +411,13 @@ impl Kernel {
         &mut self,
         directory: Descriptor,
         path: Pointer<u8>,
-        result: Pointer<Status>,
+        result: Pointer<u8>,
         flags: AtFlags,
     ) -> CallResult {
         let place = self.find_place(directory, path, flags)?;
         let status = self.shown_status(&place)?;
         self.may_fail_lookup(&place)?;
-        Ok(self.memory.write(result, Status { created: Plain::ZERO, ..status })?)
+        Ok(self.memory.write(result.cast(), crate::linux::arch::export_status(status))?)
     }
 
     /// statx(2).

@@ -9,7 +9,7 @@ use crate::linux::calls::assertions::LIBRARY_PATH;
 use crate::linux::calls::clock::Clock;
 use crate::linux::calls::descriptors::ObjectId;
 use crate::linux::{CallResult, Kernel, emit, emit_after_files, fail};
-use schism_linux_trap::{PAGE, Pages, Pointer};
+use schism_linux_trap::{Pages, Pointer, page_size};
 use std::fs::File;
 use std::ops::Range;
 use std::os::fd::AsRawFd;
@@ -30,7 +30,8 @@ fn used_parts(page_map: Option<&File>, start: u64, count: u64) -> Vec<Range<u64>
         let entries = &mut entries[..BATCH.min((count - first) as usize)];
         if let Some(map) = page_map {
             // After an error, the pages count as used.
-            let _ = map.read_exact_at(entries.as_flattened_mut(), (start / PAGE + first) * 8);
+            let _ =
+                map.read_exact_at(entries.as_flattened_mut(), (start / page_size() + first) * 8);
         }
         // proc_pid_pagemap(5): bit 63 says that a page is present, and bit 62 that it is swapped.
         let mut index = 0;
@@ -40,7 +41,8 @@ fn used_parts(page_map: Option<&File>, start: u64, count: u64) -> Vec<Range<u64>
                 index += 1;
             }
             if index > run {
-                parts.push((first + run as u64) * PAGE..(first + index as u64) * PAGE);
+                parts
+                    .push((first + run as u64) * page_size()..(first + index as u64) * page_size());
             }
             index += 1;
         }
@@ -100,9 +102,11 @@ impl Kernel {
         }
         for (Region { pages, offset, .. }, file) in parts {
             let length = self.files.folder.length(file).saturating_sub(offset).min(pages.size());
-            for used in
-                used_parts(self.space.page_map.as_deref(), pages.start(), length.div_ceil(PAGE))
-            {
+            for used in used_parts(
+                self.space.page_map.as_deref(),
+                pages.start(),
+                length.div_ceil(page_size()),
+            ) {
                 self.files.folder.read_range(file, offset + used.start..offset + used.end);
                 // madvise(2): a shared mapping keeps its content. After an error, it is only compared again.
                 let _ = Pages::new(pages.start() + used.start, used.end - used.start)

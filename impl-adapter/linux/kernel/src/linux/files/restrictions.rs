@@ -5,7 +5,7 @@ use crate::linux::calls::arguments::flags;
 use crate::linux::calls::descriptors::{Descriptor, OpenFlags};
 use crate::linux::{CallResult, Kernel, fail};
 use libc::{EINVAL, ELOOP, EXDEV};
-use schism_linux_trap::{Errno, PAGE, Pointer};
+use schism_linux_trap::{Errno, Pointer, page_size};
 
 flags!(ResolveFlags {
     NO_CROSSING = libc::RESOLVE_NO_XDEV,
@@ -100,7 +100,7 @@ impl Kernel {
         const PATH_FLAGS: i32 =
             libc::O_PATH | libc::O_CLOEXEC | libc::O_DIRECTORY | libc::O_NOFOLLOW;
         let extra = size.checked_sub(size_of::<[u64; 3]>()).ok_or(EINVAL)?;
-        if size as u64 > PAGE
+        if size as u64 > page_size()
             || self.memory.read_bytes(how.at(1).cast(), extra)?.iter().any(|byte| *byte != 0)
         {
             return fail(libc::E2BIG);

@@ -5,7 +5,7 @@ mod cgroup;
 use crate::linux::{Kernel, emit};
 use crate::{Ending, Output};
 use rustix::process::{Resource, getrlimit};
-use schism_linux_trap::{Errno, PAGE};
+use schism_linux_trap::{Errno, page_size};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -54,7 +54,7 @@ fn touched_memory(process: i32) -> u64 {
     let text = std::fs::read_to_string(format!("/proc/{process}/statm")).unwrap_or_default();
     let mut pages = text.split(' ').skip(1).map(|number| number.parse::<u64>().unwrap_or(0));
     let resident = pages.next().unwrap_or(0);
-    resident.saturating_sub(pages.next().unwrap_or(0)) * PAGE
+    resident.saturating_sub(pages.next().unwrap_or(0)) * page_size()
 }
 
 /// The bytes in a line of proc_meminfo(5).

@@ -9,7 +9,7 @@ use crate::linux::calls::futex::Futex;
 use crate::linux::calls::threads::Wait;
 use crate::linux::files::remove_folder;
 use schism_base::invariant;
-use schism_linux_trap::{Backing, Checkpoint, Errno, Host, Memory, PAGE, Pages, Pointer};
+use schism_linux_trap::{Backing, Checkpoint, Errno, Host, Memory, Pages, Pointer, page_size};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
@@ -66,13 +66,13 @@ fn adopt_copies(memory: Memory, space: &AddressSpace) -> Result<(), Errno> {
 
 /// Drops the private copy of a page of code, if it differs from its file only by the probes that it has passed.
 fn share_page(memory: Memory, start: u64, protection: i32) -> Result<(), Errno> {
-    let (page, pointer) = (Pages::new(start, PAGE)?, Pointer::new(start));
-    let private = memory.read_bytes(pointer, PAGE as usize)?;
+    let (page, pointer) = (Pages::new(start, page_size())?, Pointer::new(start));
+    let private = memory.read_bytes(pointer, page_size() as usize)?;
     memory.advise(page, libc::MADV_DONTNEED)?;
-    let shared = memory.read_bytes(pointer, PAGE as usize)?;
+    let shared = memory.read_bytes(pointer, page_size() as usize)?;
     if shared.iter().zip(&private).any(|(shared, own)| shared != own && *shared != BREAKPOINT) {
         memory.protect(page, protection | libc::PROT_WRITE)?;
-        memory.write_bytes(pointer, &private)?;
+        memory.write_code(pointer, &private)?;
         memory.protect(page, protection)?;
     }
     Ok(())
@@ -94,10 +94,11 @@ impl Kernel {
         for (host, space) in self.hosts() {
             for region in space.regions().filter(may_have_probes) {
                 self.runner.enter(host);
-                let mut entries = vec![0; (region.pages.size() / PAGE * 8) as usize];
+                let mut entries = vec![0; (region.pages.size() / page_size() * 8) as usize];
                 let page_map = File::open("/proc/self/pagemap")?;
-                page_map.read_exact_at(&mut entries, region.pages.start() / PAGE * 8)?;
-                let pages = (region.pages.start()..).step_by(PAGE as usize).zip(entries.chunks(8));
+                page_map.read_exact_at(&mut entries, region.pages.start() / page_size() * 8)?;
+                let pages =
+                    (region.pages.start()..).step_by(page_size() as usize).zip(entries.chunks(8));
                 for (start, _) in pages.filter(|(_, entry)| entry[7] >> 5 == PRIVATE) {
                     share_page(self.memory, start, region.protection)
                         .map_err(io::Error::from_raw_os_error)?;

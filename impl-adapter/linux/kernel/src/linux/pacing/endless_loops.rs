@@ -6,9 +6,9 @@
 
 use super::loops::NoLoop;
 use crate::EndlessLoop;
-use crate::linux::arch::BREAKPOINT;
+use crate::linux::arch::{BREAKPOINT, BREAKPOINT_OFFSET};
 use crate::linux::{Kernel, arch};
-use schism_linux_trap::{PAGE, Pointer, Trap};
+use schism_linux_trap::{Pointer, Trap, page_size};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
@@ -21,7 +21,7 @@ impl Kernel {
     pub(crate) fn origin(&mut self) -> [u64; 2] {
         let thread = self.threads.current();
         let registers = &thread.context.registers;
-        *thread.pacing.origin.get_or_insert([registers.pc(), registers.sp() % PAGE])
+        *thread.pacing.origin.get_or_insert([registers.pc(), registers.sp() % page_size()])
     }
 
     /// The loops that the running thread may reach before its next call.
@@ -45,14 +45,17 @@ impl Kernel {
         if is_at_place(self.threads.current().context.registers.pc()) {
             return Some(self.run_code(true, &[]));
         }
+        let byte_of = |known: &EndlessLoop| Pointer::new(known.place + BREAKPOINT_OFFSET);
         // After an error, the loop reaches the limit again.
-        loops.iter().for_each(|it| _ = self.write_code(Pointer::new(it.place), &[BREAKPOINT]));
+        loops.iter().for_each(|it| _ = self.write_code(byte_of(it), &[BREAKPOINT]));
         let trap = self.resume_or_count(&places);
-        loops.iter().for_each(|it| _ = self.write_code(Pointer::new(it.place), &it.code[..1]));
+        loops.iter().for_each(|it| {
+            _ = self.write_code(byte_of(it), &[it.code[BREAKPOINT_OFFSET as usize]]);
+        });
         let registers = &mut self.threads.current().context.registers;
         match trap {
             Trap::Fault(fault)
-                if fault.signal == libc::SIGTRAP
+                if arch::is_breakpoint(fault)
                     && is_at_place(arch::breakpoint_before(registers.pc())) =>
             {
                 registers.set_pc(arch::breakpoint_before(registers.pc()));

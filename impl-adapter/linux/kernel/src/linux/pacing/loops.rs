@@ -5,10 +5,10 @@
 //! a place in the loop that does not depend on where the timer has hit it. `endless_loops.rs` handles the others.
 
 use super::busy_loops::LOOP_TIME_MIN;
-use crate::linux::arch::stepper::Stepper;
+use crate::linux::pacing::stepper::Stepper;
 use crate::linux::{Kernel, MICROSECOND, MILLISECOND, SECOND, arch, emit};
 use crate::{Nanoseconds, Output};
-use schism_linux_trap::{PAGE, Pages, Pointer, Registers, TICK_MILLISECONDS, Trap};
+use schism_linux_trap::{Pages, Pointer, Registers, TICK_MILLISECONDS, Trap, page_size};
 use std::collections::BTreeSet;
 
 /// The number of instructions in the longest loop that is found.
@@ -234,7 +234,7 @@ impl Kernel {
         let first = self.state();
         let mut written: Vec<(Pointer<u8>, Vec<u8>)> = Vec::new();
         let memory = self.memory;
-        let read = |page| memory.read_bytes(page, PAGE as usize).unwrap_or_default();
+        let read = |page| memory.read_bytes(page, page_size() as usize).unwrap_or_default();
         for registers in round {
             if self.threads.current().context.registers != *registers {
                 return Err(NoLoop::Progress);
@@ -242,8 +242,8 @@ impl Kernel {
             while let Err(end) = self.step_with(stepper) {
                 let NoLoop::Trap(Trap::Fault(fault)) = end else { return Err(end) };
                 // After any other fault, the instruction fails again without the protection.
-                let start = fault.address.address() / PAGE * PAGE;
-                let page = Pages::new(start, PAGE).map_err(|_| NoLoop::Progress)?;
+                let start = fault.address.address() / page_size() * page_size();
+                let page = Pages::new(start, page_size()).map_err(|_| NoLoop::Progress)?;
                 let region = writable.iter().find(|(pages, _)| pages.overlap(page).is_some());
                 let (_, protection) =
                     region.filter(|_| written.len() < PAGES_MAX).ok_or(NoLoop::Progress)?;

@@ -6,7 +6,7 @@
 //! only one or two places, is counted earlier and for longer.
 
 use crate::Nanoseconds;
-use crate::linux::arch::stepper::Steps;
+use crate::linux::pacing::stepper::Steps;
 use crate::linux::{Kernel, MICROSECOND};
 use schism_base::invariant;
 use schism_linux_trap::Trap;

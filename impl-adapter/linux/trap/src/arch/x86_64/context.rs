@@ -2,21 +2,19 @@
 //! the kernel through a real signal, or by a jump. Nothing is pushed on its stack, which in Go has no room.
 
 use super::assembly::copy_until_fault;
+use super::cpuid;
 use super::registers::Registers;
-use super::{code_buffer, cpuid};
+use crate::traps::{TICKS, catch_signals};
 use crate::{
-    CopiedCode, Errno, Memory, OneThread, PROGRAM_AREA, Plain, Pointer, UsedState, check, host,
-    sharing,
+    CopiedCode, Errno, Fault, Memory, OneThread, PROGRAM_AREA, Plain, Pointer, Trap, UsedState,
+    code_buffer, host, sharing,
 };
-use libc::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP, SIGVTALRM, c_int};
+use libc::{SIGBUS, SIGSEGV, SIGSYS, SIGTRAP, SIGVTALRM, c_int};
 use std::arch::{asm, naked_asm};
 use std::io;
 use std::marker::PhantomData;
 use std::mem::offset_of;
 use std::sync::atomic::{AtomicPtr, AtomicU64, AtomicUsize, Ordering::Relaxed};
-
-/// The CPU time between two [ticks](Trap::Tick).
-pub const TICK_MILLISECONDS: u64 = 10;
 
 /// The flags that a program may change, apart from [`TRAP_FLAG`] and the check of alignment.
 const PROGRAM_FLAGS: u64 = 0x20_0cd5;
@@ -31,39 +29,6 @@ const RDTSC: &[u8] = &[0x0f, 0x31];
 const RDTSCP: &[u8] = &[0x0f, 0x01, 0xf9];
 const CPUID: &[u8] = &[0x0f, 0xa2];
 const JUMP_TO_R11: [u8; 3] = [0x41, 0xff, 0xe3];
-
-/// A signal that an instruction has caused.
-#[derive(Clone, Copy)]
-pub struct Fault {
-    /// The signal.
-    pub signal: i32,
-    /// Its `si_code`.
-    pub code: i32,
-    /// The address that it concerns.
-    pub address: Pointer<u8>,
-    /// The processor's error code and the number of its exception.
-    pub details: [u64; 2],
-}
-
-/// The reason why a thread has stopped.
-#[derive(Clone, Copy)]
-pub enum Trap {
-    /// A system call, whose number and arguments are in the registers.
-    Call {
-        /// Whether it came through a signal, and not by the code of [`jump_to_kernel`].
-        is_slow: bool,
-    },
-    /// A system call of 32-bit code.
-    ForeignCall,
-    /// `rdtsc` or `rdtscp`. The thread continues after it.
-    ReadCounter,
-    /// The instruction failed.
-    Fault(Fault),
-    /// The process has used CPU time. The place is different in each run.
-    Tick,
-    /// [`Context::step`] has run its instruction, or this crate has carried one out.
-    Step,
-}
 
 /// The state of a thread that does not run.
 #[derive(Clone)]
@@ -90,7 +55,6 @@ static KERNEL_THREAD_POINTER: AtomicU64 = AtomicU64::new(0);
 static TARGET: AtomicU64 = AtomicU64::new(0);
 /// The values of `rcx` and `r11` at [`after_copy`].
 static AFTER_COPY: [AtomicU64; 2] = [const { AtomicU64::new(0) }; 2];
-pub(crate) static TICKS: AtomicU64 = AtomicU64::new(0);
 /// The [`COMPONENTS`] that this processor has, and their size.
 static AVAILABLE: AtomicU64 = AtomicU64::new(0);
 static VECTORS_SIZE: AtomicUsize = AtomicUsize::new(0);
@@ -125,6 +89,11 @@ impl Context {
         }
         self.thread_pointer = pointer.address();
         Ok(())
+    }
+
+    /// Sets the result of a [`Trap::ReadCounter`].
+    pub const fn set_counter(&mut self, counter: u64) {
+        (self.registers.rax, self.registers.rdx) = (counter & 0xffff_ffff, counter >> 32);
     }
 
     /// The floating-point and vector registers, in the standard format of `xsave`.
@@ -254,6 +223,15 @@ pub fn jump_to_kernel(back: Pointer<u8>) -> Vec<u8> {
     [&[0x48, 0xb9][..], &back, &[0x49, 0xbb], &entry.to_le_bytes(), &JUMP_TO_R11].concat()
 }
 
+/// The code that a [`CopiedCode`] has before and after its instructions.
+pub(crate) fn around_copy() -> [Vec<u8>; 2] {
+    // jmp [rip], and the address
+    [
+        Vec::new(),
+        [&[0xff, 0x25, 0, 0, 0, 0][..], &(after_copy as *const () as u64).to_le_bytes()].concat(),
+    ]
+}
+
 /// Runs a thread, and returns when it reaches [`leave`]. Only `iretq` can set the trap flag for the first
 /// instruction, but a jump is faster.
 #[unsafe(naked)]
@@ -321,7 +299,7 @@ unsafe extern "C" fn by_jump() {
 
 /// Saves a thread at the end of a [`CopiedCode`]. Unlike a call, that must keep all registers.
 #[unsafe(naked)]
-pub(crate) unsafe extern "C" fn after_copy() {
+unsafe extern "C" fn after_copy() {
     naked_asm!(
         "mov [rip + {saved}], rcx", "mov [rip + {saved} + 8], r11", "jmp {by_jump}",
         saved = sym AFTER_COPY,
@@ -432,25 +410,13 @@ unsafe fn on_signal_in_kernel(fault: Fault, is_step: bool, registers: &mut Regis
 /// # Safety
 /// The stack must stay valid, and be used for nothing else.
 pub(crate) unsafe fn install_handlers(stack: *mut u8, size: usize) -> io::Result<()> {
-    let stack = libc::stack_t { ss_sp: stack.cast(), ss_flags: 0, ss_size: size };
     let (thread_pointer, enabled): (u64, u32);
     // SAFETY: the runner has checked that the processor has these instructions. The handler has the
     // signature that `SA_SIGINFO` asks for.
     unsafe {
         asm!("rdfsbase {}", out(reg) thread_pointer);
         asm!("xgetbv", in("ecx") 0, out("eax") enabled, out("edx") _);
-        check(libc::sigaltstack(&raw const stack, std::ptr::null_mut()))?;
-        let mut action: libc::sigaction = std::mem::zeroed();
-        check(libc::sigprocmask(
-            libc::SIG_SETMASK,
-            &raw const action.sa_mask,
-            std::ptr::null_mut(),
-        ))?;
-        action.sa_sigaction = on_signal as *const () as usize;
-        action.sa_flags = libc::SA_SIGINFO | libc::SA_NODEFER | libc::SA_ONSTACK | libc::SA_RESTART;
-        for signal in [SIGSYS, SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGVTALRM] {
-            check(libc::sigaction(signal, &raw const action, std::ptr::null_mut()))?;
-        }
+        catch_signals(on_signal as *const () as usize, stack, size)?;
     }
     let available = u64::from(enabled) & COMPONENTS;
     #[allow(unused_unsafe, reason = "the function is safe only in newer versions of Rust")]

@@ -4,15 +4,13 @@
 //! virtual machine, that makes a hand-over three times as slow.
 //!
 //! A new process would inherit the trap, and crash in its loader. So the thread also traps all system calls but those
-//! of a [`MachinePipe`]. Its first other call or `rdtsc` ends both traps and runs again, and its next request sets them
+//! of a [`MachinePipe`](crate::MachinePipe). Its first other call or `rdtsc` ends both traps and runs again, and its next request sets them
 //! again.
 
-use crate::{Errno, call_linux, dispatch_calls_outside, exempt_address};
+use super::dispatch_calls_outside;
+use crate::{Errno, call_linux, exempt_address};
 use libc::{PR_SET_TSC, PR_TSC_ENABLE, PR_TSC_SIGSEGV, SIGSYS, SYS_prctl, c_int};
 use std::cell::Cell;
-use std::fs::File;
-use std::io::{self, Read, Write};
-use std::os::fd::AsRawFd;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -75,7 +73,7 @@ pub(crate) fn end_traps() -> bool {
 }
 
 /// Counts a request, and sets the traps for it unless they keep ending too soon.
-fn count_request() {
+pub(crate) fn count_request() {
     REQUESTS.set(REQUESTS.get().saturating_add(1));
     let pause = if LOSSES.get() < LOSSES_MAX { 0 } else { PAUSED_REQUESTS };
     if IS_TRAPPED.get() || !IS_WANTED.get() || REQUESTS.get() < pause {
@@ -126,37 +124,5 @@ unsafe extern "C" fn on_call(signal: c_int, info: &libc::siginfo_t, frame: &mut 
             libc::signal(signal, libc::SIG_DFL);
             libc::raise(signal);
         }
-    }
-}
-
-/// The test's end of a pipe from or to a machine. Using it does not end the trap of `rdtsc`.
-pub struct MachinePipe(pub File);
-
-impl MachinePipe {
-    /// # Safety
-    /// The buffer must be valid for the call.
-    unsafe fn transfer(&self, call: i64, buffer: u64, size: usize) -> io::Result<usize> {
-        // SAFETY: the descriptor is open, and the caller vouches for the buffer.
-        let result = unsafe { call_linux(call, &[self.0.as_raw_fd() as u64, buffer, size as u64]) };
-        result.map(|size| size as usize).map_err(io::Error::from_raw_os_error)
-    }
-}
-
-impl Read for MachinePipe {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        // SAFETY: Linux writes only to the buffer.
-        unsafe { self.transfer(libc::SYS_read, buffer.as_mut_ptr() as u64, buffer.len()) }
-    }
-}
-
-impl Write for MachinePipe {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        count_request();
-        // SAFETY: Linux only reads the bytes.
-        unsafe { self.transfer(libc::SYS_write, bytes.as_ptr() as u64, bytes.len()) }
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
     }
 }

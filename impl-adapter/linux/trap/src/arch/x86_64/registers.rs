@@ -48,21 +48,21 @@ impl Registers {
         [self.rdi, self.rsi, self.rdx, self.r10, self.r8, self.r9]
     }
 
+    /// The register for the result of a system call. It also has other uses.
+    #[inline]
+    pub const fn result(&self) -> u64 {
+        self.rax
+    }
+
     /// Sets the result of a system call.
     #[inline]
     pub const fn set_result(&mut self, result: u64) {
         self.rax = result;
     }
 
-    /// Moves the thread back to the system call that it has just made. Its number must be set as the result.
+    /// Moves the thread back to the system call that it has just made. The register for the result must keep its value.
     #[inline]
     pub const fn repeat_call(&mut self) {
         self.rip -= 2;
-    }
-
-    /// Sets the result of a [`Trap::ReadCounter`](crate::Trap::ReadCounter).
-    #[inline]
-    pub const fn set_counter(&mut self, counter: u64) {
-        (self.rax, self.rdx) = (counter & 0xffff_ffff, counter >> 32);
     }
 }

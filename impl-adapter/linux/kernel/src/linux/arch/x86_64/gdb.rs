@@ -1,19 +1,19 @@
 //! The registers of a thread in the layouts of gdb, core files and ptrace(2). That of `gdbstub_arch` lacks `fs_base`.
 
 use crate::linux::debug::debug_protocol::ThreadState;
-use gdbstub::arch::{Arch, Registers};
 use schism_linux_trap::{bytes_of, from_bytes};
 
+pub(crate) const DESCRIPTION: &str =
+    "<target><architecture>i386:x86-64</architecture><osabi>GNU/Linux</osabi></target>";
 /// The indices in [`ThreadState::registers`] of rax, rbx, rcx, rdx, rsi, rdi, rbp, rsp, r8 to r15, and rip.
 const GENERAL: [usize; 17] = [13, 11, 14, 12, 9, 8, 10, 15, 0, 1, 2, 3, 4, 5, 6, 7, 16];
 // Offsets in gdb's layout.
+pub(crate) const PC_OFFSET: usize = 128;
 const FLAGS: usize = 136;
 const X87_TAGS: usize = 252;
 const FS_BASE: usize = 544;
-const SIZE: usize = 560;
+pub(crate) const SIZE: usize = 560;
 
-/// The size of `struct user_fpregs_struct`, with which the format of `xsave` begins.
-pub(crate) const FLOATING_POINT_SIZE: usize = 512;
 /// The type of the note, and the set of ptrace(2), with all vector registers.
 pub(crate) const VECTOR_REGISTERS: u64 = 0x202;
 
@@ -57,71 +57,50 @@ fn vector_parts() -> impl Iterator<Item = (usize, usize, usize)> {
     x87_stack.chain([control, status, xmm, mxcsr])
 }
 
-pub(crate) enum Architecture {}
-
-impl Arch for Architecture {
-    type Usize = u64;
-    type Registers = RegisterFile;
-    type BreakpointKind = usize;
-    type RegId = ();
-
-    fn target_description_xml() -> Option<&'static str> {
-        Some("<target><architecture>i386:x86-64</architecture><osabi>GNU/Linux</osabi></target>")
+/// The registers in gdb's layout.
+pub(crate) fn export_registers(thread: &ThreadState) -> Vec<u8> {
+    let mut bytes = vec![0; SIZE];
+    let mut put = |at: usize, part: &[u8]| bytes[at..at + part.len()].copy_from_slice(part);
+    put(0, bytes_of(&GENERAL.map(|index| thread.registers[index])));
+    let flags = thread.registers[ThreadState::FLAGS];
+    let words = [flags, ThreadState::CODE_SEGMENT, ThreadState::STACK_SEGMENT];
+    put(FLAGS, bytes_of(&words.map(|word| word as u32)));
+    for (at, from, size) in vector_parts() {
+        put(at, &thread.vectors[from..from + size]);
     }
+    // `xsave` sets one bit for each x87 register in use, and gdb expects two for each empty one.
+    let empty = (0..8).filter(|index| thread.vectors[4] >> index & 1 == 0);
+    put(X87_TAGS, bytes_of(&empty.map(|index| 3 << (2 * index)).sum::<u32>()));
+    put(FS_BASE, bytes_of(&thread.thread_pointer));
+    bytes
 }
 
-#[derive(Clone, Default, PartialEq, Debug)]
-pub(crate) struct RegisterFile(Vec<u8>);
-
-impl RegisterFile {
-    pub(crate) fn of(thread: &ThreadState) -> RegisterFile {
-        let mut bytes = vec![0; SIZE];
-        let mut put = |at: usize, part: &[u8]| bytes[at..at + part.len()].copy_from_slice(part);
-        put(0, bytes_of(&GENERAL.map(|index| thread.registers[index])));
-        let flags = thread.registers[ThreadState::FLAGS];
-        let words = [flags, ThreadState::CODE_SEGMENT, ThreadState::STACK_SEGMENT];
-        put(FLAGS, bytes_of(&words.map(|word| word as u32)));
-        for (at, from, size) in vector_parts() {
-            put(at, &thread.vectors[from..from + size]);
-        }
-        // `xsave` sets one bit for each x87 register in use, and gdb expects two for each empty one.
-        let empty = (0..8).filter(|index| thread.vectors[4] >> index & 1 == 0);
-        put(X87_TAGS, bytes_of(&empty.map(|index| 3 << (2 * index)).sum::<u32>()));
-        put(FS_BASE, bytes_of(&thread.thread_pointer));
-        RegisterFile(bytes)
+/// Takes [`SIZE`] bytes in gdb's layout.
+pub(crate) fn import_registers(bytes: &[u8], thread: &mut ThreadState) {
+    /// The byte of `xsave` whose lowest bits say that the x87 and SSE registers have values.
+    const IN_USE: usize = 512;
+    let word = |offset: usize| from_bytes(&bytes[offset..]).unwrap_or(0_u64);
+    for (position, index) in GENERAL.into_iter().enumerate() {
+        thread.registers[index] = word(8 * position);
     }
-
-    pub(crate) fn copy_to(&self, thread: &mut ThreadState) {
-        /// The byte of `xsave` whose lowest bits say that the x87 and SSE registers have values.
-        const IN_USE: usize = 512;
-        for (position, index) in GENERAL.into_iter().enumerate() {
-            thread.registers[index] = self.word(8 * position);
-        }
-        thread.registers[ThreadState::FLAGS] = self.word(FLAGS) & u64::from(u32::MAX);
-        for (at, to, size) in vector_parts() {
-            thread.vectors[to..to + size].copy_from_slice(&self.0[at..at + size]);
-        }
-        thread.vectors[IN_USE] |= 0b11;
+    thread.registers[ThreadState::FLAGS] = word(FLAGS) & u64::from(u32::MAX);
+    for (at, to, size) in vector_parts() {
+        thread.vectors[to..to + size].copy_from_slice(&bytes[at..at + size]);
     }
-
-    fn word(&self, offset: usize) -> u64 {
-        self.0.get(offset..).and_then(from_bytes).unwrap_or(0)
-    }
+    thread.vectors[IN_USE] |= 0b11;
 }
 
-impl Registers for RegisterFile {
-    type ProgramCounter = u64;
+/// The `struct user_fpregs_struct` for [`ThreadState::vectors`]. The format of `xsave` begins with it.
+pub(crate) fn floating_point_registers(vectors: &[u8]) -> Vec<u8> {
+    vectors[..512].to_vec()
+}
 
-    fn pc(&self) -> u64 {
-        self.word(FLAGS - 8)
-    }
+/// The start of the executable's thread-local variables. They end at the thread pointer.
+pub(crate) fn own_thread_storage(pointer: u64, size: u64, alignment: u64) -> Option<u64> {
+    pointer.checked_sub(size.next_multiple_of(alignment))
+}
 
-    fn gdb_serialize(&self, write_byte: impl FnMut(Option<u8>)) {
-        self.0.iter().copied().map(Some).for_each(write_byte);
-    }
-
-    fn gdb_deserialize(&mut self, bytes: &[u8]) -> Result<(), ()> {
-        self.0 = bytes.get(..SIZE).ok_or(())?.to_vec();
-        Ok(())
-    }
+/// The place of the address of a thread's table of variables.
+pub(crate) const fn thread_table_field(pointer: u64, _is_musl: bool) -> u64 {
+    pointer + 8
 }

@@ -9,6 +9,8 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
 pub(crate) const INSTRUCTION_SIZE_MAX: usize = 15;
+/// The byte of a [monitor](crate::linux::debug::monitors) that a breakpoint replaces: the prefix `lock`.
+pub(crate) const MONITOR_BYTE: u8 = 0xf0;
 
 pub(crate) struct Instruction(iced_x86::Instruction);
 
@@ -82,7 +84,23 @@ pub(crate) fn faulting_access(code: &[u8], fault: Fault) -> (u64, bool) {
     (size, fault.details[0] & WRITE_FAULT != 0)
 }
 
+/// Whether code has a `lock cmpxchg`, soon followed by a use of its result. Its prefix is not checked.
+pub(crate) fn begins_monitor([_, code @ ..]: &[u8; 32], _address: u64) -> bool {
+    use Mnemonic::{Cmove, Cmovne, Je, Jne, Mov, Sete, Setne};
+    if !matches!(code[..], [0x40..=0x4f, 0x0f, 0xb1, ..0xc0, ..] | [0x0f, 0xb1, ..0xc0, ..]) {
+        return false;
+    }
+    let later = Decoder::new(64, code, DecoderOptions::NONE).into_iter().skip(1).take(3);
+    let user = later.map(|it| it.mnemonic()).find(|mnemonic| *mnemonic != Mov);
+    matches!(user, Some(Je | Jne | Sete | Setne | Cmove | Cmovne))
+}
+
 impl Executable {
+    /// Whether [`Executable::function_at`] can find any.
+    pub(super) fn has_unwind_table(&self) -> bool {
+        self.segments.iter().any(|segment| segment.kind == libc::PT_GNU_EH_FRAME)
+    }
+
     /// The instruction that ends at this offset, which is invalid if none does. Only decoding its function from the
     /// start can tell.
     pub(super) fn instruction_before(&self, end: u64) -> Option<iced_x86::Instruction> {

@@ -3,30 +3,18 @@
 
 use super::instructions::find_opcode;
 use crate::linux::Kernel;
-use crate::linux::calls::address_space::Region;
 use crate::linux::calls::loader::Executable;
 use iced_x86::{Decoder, DecoderOptions, Mnemonic};
-use schism_linux_trap::{Pointer, Registers, from_bytes};
-use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::os::unix::fs::MetadataExt;
-use std::rc::Rc;
+use schism_linux_trap::{Pointer, Registers};
 
 /// All three are `0f c7`, and a byte from `OPERANDS` on that names a register. `0f ff` is `ud0`.
 const OPCODE: u8 = 0xc7;
-const INVALID_OPCODE: u8 = 0xff;
+pub(crate) const INVALID_OPCODE: u8 = 0xff;
 const OPERANDS: u8 = 0xf0;
 
-/// For each file by its number, the offsets of the bytes to replace.
-pub(crate) struct Places(BTreeMap<u64, Rc<[u64]>>);
-
-impl Places {
-    /// Also builds the tables of the decoder, which takes as long as starting a small program. A template calls this,
-    /// so all of its machines inherit them.
-    pub(crate) fn new() -> Places {
-        std::hint::black_box(Decoder::new(64, &[], DecoderOptions::NONE));
-        Places(BTreeMap::new())
-    }
+/// Builds the tables of the decoder, which takes as long as starting a small program.
+pub(crate) fn prepare_decoder() {
+    std::hint::black_box(Decoder::new(64, &[], DecoderOptions::NONE));
 }
 
 /// The offsets of all bytes in the code that look like the opcode. Most are parts of other instructions.
@@ -43,7 +31,8 @@ fn is_instruction(executable: &Executable, candidate: u64) -> Option<bool> {
     Some(matches!(last.mnemonic(), Mnemonic::Rdrand | Mnemonic::Rdseed | Mnemonic::Rdpid))
 }
 
-fn find_places(executable: &Executable) -> Vec<u64> {
+/// The offsets of the bytes to replace.
+pub(crate) fn find_places(executable: &Executable) -> Vec<u64> {
     let mut places =
         if executable.has_unwind_table() { find_candidates(executable) } else { Vec::new() };
     places.retain(|candidate| is_instruction(executable, *candidate) == Some(true));
@@ -76,53 +65,6 @@ pub(crate) fn register(registers: &mut Registers, number: u8) -> &mut u64 {
 }
 
 impl Kernel {
-    /// Replaces the instructions in a new region of code.
-    pub(crate) fn trap_random_instructions(&mut self, region: &Region, file: &File) {
-        let Some(places) = self.random_places(region, file) else { return };
-        for distance in places.iter().map(|place| place.wrapping_sub(region.offset)) {
-            if distance < region.pages.size() {
-                // After an error, two runs differ, which is reported.
-                let _ = self
-                    .write_code(Pointer::new(region.pages.start() + distance), &[INVALID_OPCODE]);
-            }
-        }
-    }
-
-    /// Searching a large program takes long, so the machines of a thread share the results in files.
-    fn random_places(&mut self, region: &Region, file: &File) -> Option<Rc<[u64]>> {
-        let source = region.source.as_ref()?;
-        let search = || {
-            Some(find_places(
-                &Executable::parse(file.try_clone().ok()?.into(), Rc::clone(source)).ok()?,
-            ))
-        };
-        if source.path.starts_with(schism_linux_types::FOLDER) || region.own_file.is_some() {
-            return search().map(Rc::from);
-        }
-        if let Some(known) = self.code.random_places.0.get(&source.number) {
-            return Some(Rc::clone(known));
-        }
-        let data = file.metadata().ok()?;
-        let name =
-            format!("random-{}-{}-{}-{}", data.dev(), data.ino(), data.ctime(), data.ctime_nsec());
-        let shared = self.boot.folder.parent().map(|folder| folder.join(name));
-        let places: Rc<[u64]> = match shared.as_ref().and_then(|path| fs::read(path).ok()) {
-            Some(bytes) => bytes.chunks(8).filter_map(from_bytes).collect(),
-            None => {
-                let places = search().unwrap_or_default();
-                let bytes: Vec<u8> = places.iter().flat_map(|place| place.to_ne_bytes()).collect();
-                if let Some(path) = shared {
-                    // Machines of other threads must never see a part of it. Errors only cost time.
-                    let draft = path.with_extension(self.runner.host().id().to_string());
-                    let _ = fs::write(&draft, bytes).and_then(|()| fs::rename(&draft, path));
-                }
-                places.into()
-            }
-        };
-        self.code.random_places.0.insert(source.number, Rc::clone(&places));
-        Some(places)
-    }
-
     /// Carries out the next instruction of the running thread if it is a replaced one, and returns whether it was.
     pub(crate) fn emulate_random_instruction(&mut self) -> bool {
         const STATUS_FLAGS: u64 = 0x8d5;

@@ -3,15 +3,20 @@
 
 use super::instructions::find_opcode;
 use crate::linux::Kernel;
-use crate::linux::calls::address_space::Region;
+use crate::linux::calls::address_space::{Layout, Region};
 use crate::linux::calls::loader::Executable;
 use iced_x86::Code;
-use schism_linux_trap::{Errno, Host, PAGE, Pages, Pointer, Registers, bytes_of, jump_to_kernel};
-use std::cell::Cell;
-use std::fs::File;
-use std::os::unix::fs::FileExt;
+use schism_linux_trap::{Errno, Pages, Pointer, Registers, jump_to_kernel};
 
-pub(crate) const STUBS_SIZE: u64 = 16 * PAGE;
+/// The name of the version of the vDSO's symbols, and its hash.
+pub(crate) const VDSO_VERSION: (&str, u32) = ("LINUX_2.6", 0x03ae_75f6);
+pub(crate) const VDSO_FUNCTIONS: [(&str, i64); 4] = [
+    ("__vdso_clock_gettime", libc::SYS_clock_gettime),
+    ("__vdso_gettimeofday", libc::SYS_gettimeofday),
+    ("__vdso_time", libc::SYS_time),
+    ("__vdso_getcpu", libc::SYS_getcpu),
+];
+pub(crate) const STUBS_SIZE: u64 = 64 << 10;
 const STUB_SIZE: u64 = 32;
 /// Rewriting a call costs as much as this number of signals.
 const USES_BEFORE_REWRITE: u8 = 6;
@@ -35,28 +40,6 @@ pub(crate) struct Shortcuts {
     stubs: [u64; 2],
 }
 
-/// Writes to protected pages through proc_pid_mem(5), which is several times faster than changing their protection
-/// twice. It keeps the file of the last host open.
-#[derive(Default)]
-pub(crate) struct CodeWriter(Cell<Option<(Host, File)>>);
-
-impl CodeWriter {
-    /// Returns `None` on a system that forbids such writes.
-    fn write(&self, running: Host, place: Pointer<u8>, code: &[u8]) -> Option<()> {
-        let file = match self.0.take() {
-            Some((host, file)) if host == running => file,
-            _ => File::options().write(true).open("/proc/self/mem").ok()?,
-        };
-        let result = file.write_all_at(code, place.address());
-        self.0.set(Some((running, file)));
-        result.ok()
-    }
-
-    pub(crate) fn close(&self) {
-        self.0.set(None);
-    }
-}
-
 /// The code at the end of `before` that can move to a stub.
 fn movable_code(before: &[u8; 6], number: u64) -> Option<&[u8]> {
     let known = MOVABLE_CODE.iter().find(|code| before.ends_with(code));
@@ -67,28 +50,20 @@ fn movable_code(before: &[u8; 6], number: u64) -> Option<&[u8]> {
     known.map(|code| code.len()).or(sets_number.then_some(5)).map(|length| &before[6 - length..])
 }
 
+impl Layout {
+    /// The places for stubs: near executables with fixed addresses, and near all other code.
+    fn stub_areas(self) -> [u64; 2] {
+        [0x10_0000, self.stack_end()]
+    }
+}
+
 impl Kernel {
     /// Maps the vDSO and the room for stubs into an empty address space.
     pub(crate) fn map_shortcuts(&mut self) -> Result<(), Errno> {
         for area in self.space.layout.stub_areas() {
             self.map_zeros(Pages::new(area, STUBS_SIZE)?, libc::PROT_READ | libc::PROT_EXEC)?;
         }
-        let address = self.space.layout.vdso();
-        self.map_zeros(Pages::new(address, PAGE)?, libc::PROT_READ | libc::PROT_EXEC)?;
-        self.write_code(Pointer::new(address), &vdso(address))
-    }
-
-    /// Writes to pages of code, which must have one protection.
-    pub(crate) fn write_code(&self, place: Pointer<u8>, code: &[u8]) -> Result<(), Errno> {
-        let protection = self.space.region_at(place).ok_or(libc::EFAULT)?.protection;
-        let start = place.address() / PAGE * PAGE;
-        let pages = Pages::new(start, place.address() - start + code.len() as u64)?;
-        if self.code.code_writer.write(self.runner.host(), place, code).is_some() {
-            return Ok(());
-        }
-        self.memory.protect(pages, protection | libc::PROT_WRITE)?;
-        let result = self.memory.write_bytes(place, code);
-        self.memory.protect(pages, protection).and(result)
+        self.map_vdso()
     }
 
     /// Counts a call that came through a signal. After some, the instructions before its `syscall` become a
@@ -150,61 +125,9 @@ impl Kernel {
     }
 }
 
-/// A shared library with the functions of vdso(7); elf(5) describes its tables.
-fn vdso(address: u64) -> Vec<u8> {
-    const FUNCTIONS: [(&str, i64); 4] = [
-        ("__vdso_clock_gettime", libc::SYS_clock_gettime),
-        ("__vdso_gettimeofday", libc::SYS_gettimeofday),
-        ("__vdso_time", libc::SYS_time),
-        ("__vdso_getcpu", libc::SYS_getcpu),
-    ];
-    // The offsets of the parts. Each name and each function has 32 bytes.
-    const DYNAMIC: u64 = 0x100;
-    const HASH: u64 = 0x200;
-    const VERSIONS: u64 = 0x280;
-    const DEFINITION: u64 = 0x2a0;
-    const SYMBOLS: u64 = 0x300;
-    const NAMES: u64 = 0x400;
-    const CODE: u64 = 0x800;
-    let mut image = vec![0; PAGE as usize];
-    let mut put = |offset: u64, bytes: &[u8]| {
-        image[offset as usize..][..bytes.len()].copy_from_slice(bytes);
-    };
-    let segment = |kind, flags, offset, size| crate::linux::calls::loader::Segment {
-        kind,
-        flags,
-        offset,
-        address: offset,
-        physical_address: offset,
-        file_size: size,
-        memory_size: size,
-        alignment: 8,
-    };
-    // DT_HASH, DT_STRTAB, DT_SYMTAB, DT_STRSZ, DT_SYMENT, DT_VERSYM, DT_VERDEF and DT_VERDEFNUM.
-    let tags = [4, 5, 6, 10, 11, 0x6fff_fff0, 0x6fff_fffc, 0x6fff_fffd];
-    let values = [HASH, NAMES, SYMBOLS, CODE - NAMES, 24, VERSIONS, DEFINITION, 1];
-    for (index, entry) in (0..).zip(tags.into_iter().zip(values)) {
-        put(DYNAMIC + 16 * index, bytes_of(&<[u64; 2]>::from(entry)));
-    }
-    put(0, bytes_of(&crate::linux::calls::loader::Header::of_library(2)));
-    let code = segment(libc::PT_LOAD, libc::PF_R | libc::PF_X, 0, PAGE);
-    put(64, bytes_of(&[code, segment(libc::PT_DYNAMIC, libc::PF_R, DYNAMIC, 16 * 9)]));
-    // One bucket, whose chain has all symbols.
-    put(HASH, bytes_of(&[1_u32, 5, 1, 0, 2, 3, 4, 0]));
-    // All symbols have version 2, which is defined with the hash and the offset of its name.
-    put(VERSIONS, bytes_of(&[0_u16, 2, 2, 2, 2]));
-    put(DEFINITION, bytes_of(&[1_u32, 2 | 1 << 16, 0x03ae_75f6, 20, 0, 1, 0]));
-    put(NAMES + 1, b"LINUX_2.6");
-    for (index, (name, number)) in (1..).zip(FUNCTIONS) {
-        let start = CODE + 32 * index;
-        // mov eax, number; the jump; ret
-        let jump = jump_to_kernel(Pointer::new(address + start + 28));
-        let code = [&[0xb8][..], &(number as u32).to_le_bytes(), &jump, &[0xc3]].concat();
-        let global_function_in_first_section = 0x12 << 32 | 1 << 48;
-        let symbol = [(32 * index) | global_function_in_first_section, start, code.len() as u64];
-        put(NAMES + 32 * index, name.as_bytes());
-        put(SYMBOLS + 24 * index, bytes_of(&symbol));
-        put(start, &code);
-    }
-    image
+/// The code of a function at this address that makes a call.
+pub(crate) fn vdso_function(number: i64, address: u64) -> Vec<u8> {
+    // mov eax, number; the jump; ret
+    let jump = jump_to_kernel(Pointer::new(address + 28));
+    [&[0xb8][..], &(number as u32).to_le_bytes(), &jump, &[0xc3]].concat()
 }

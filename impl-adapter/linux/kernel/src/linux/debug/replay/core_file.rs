@@ -2,12 +2,12 @@
 
 use super::cursor::Cursor;
 use super::libraries::{self, export};
-use crate::linux::arch::gdb::{FLOATING_POINT_SIZE, UserRegisters, user_registers};
+use crate::linux::arch::gdb::{UserRegisters, floating_point_registers, user_registers};
 use crate::linux::calls::loader::{Header, Segment};
 use crate::linux::debug::debug_protocol::{Mapping, ProcessState};
 use libc::{PF_R, PF_W, PF_X, PROT_EXEC, PROT_READ, PROT_WRITE};
 use schism_base::result_file;
-use schism_linux_trap::{PAGE, Plain, bytes_of, plain_struct};
+use schism_linux_trap::{Plain, bytes_of, page_size, plain_struct};
 use std::collections::BTreeMap;
 use std::fs::{File, Permissions};
 use std::io;
@@ -83,7 +83,7 @@ fn write_file(cursor: &mut Cursor<'_>, path: &Path, core: &File) -> io::Result<P
     let file_size = notes.len() as u64;
     let mut segments =
         vec![Segment { kind: libc::PT_NOTE, offset, file_size, alignment: 4, ..Plain::ZERO }];
-    let mut offset = (offset + file_size).next_multiple_of(PAGE);
+    let mut offset = (offset + file_size).next_multiple_of(page_size());
     for part in &parts {
         copy_memory(cursor, part, &page_map, (core, offset))?;
         segments.push(loaded_segment(
@@ -114,13 +114,13 @@ fn loaded_segment(addresses: &Range<u64>, protection: i32, offset: u64, file_siz
         physical_address: 0,
         file_size,
         memory_size: addresses.end - addresses.start,
-        alignment: PAGE,
+        alignment: page_size(),
     }
 }
 
 fn page_flags(page_map: &File, start: u64, size: u64) -> io::Result<Vec<u8>> {
-    let mut entries = vec![[0; 8]; (size / PAGE) as usize];
-    page_map.read_exact_at(entries.as_flattened_mut(), start / PAGE * 8)?;
+    let mut entries = vec![[0; 8]; (size / page_size()) as usize];
+    page_map.read_exact_at(entries.as_flattened_mut(), start / page_size() * 8)?;
     Ok(entries.iter().map(|entry| entry[7]).collect())
 }
 
@@ -139,9 +139,9 @@ fn split<'a>(
     } else {
         let is_changed = |flags: &u8| flags & PRESENT_OR_SWAPPED != 0 && flags & OF_FILE == 0;
         let changed = page_flags(page_map, start, end - start)?.iter().position(is_changed);
-        changed.map_or(end, |index| start + index as u64 * PAGE)
+        changed.map_or(end, |index| start + index as u64 * page_size())
     };
-    let header = if mapping.offset == 0 { PAGE } else { 0 };
+    let header = if mapping.offset == 0 { page_size() } else { 0 };
     let rest = if end - middle <= MAPPING_SIZE_MAX { end - middle } else { 0 };
     let parts = [(start..middle, header), (middle..end, rest)];
     let parts = parts.map(|(addresses, stored)| Part { mapping, addresses, path, stored });
@@ -158,9 +158,10 @@ fn copy_memory(
     let is_sparse = part.mapping.is_anonymous && !part.mapping.is_shared;
     for (index, flags) in (0..).zip(page_flags(page_map, part.addresses.start, part.stored)?) {
         if !is_sparse || flags & PRESENT_OR_SWAPPED != 0 {
-            let page = cursor.read(part.addresses.start + index * PAGE, PAGE as usize)?;
-            if page != [0; PAGE as usize] {
-                core.write_all_at(&page, offset + index * PAGE)?;
+            let page =
+                cursor.read(part.addresses.start + index * page_size(), page_size() as usize)?;
+            if page.iter().any(|byte| *byte != 0) {
+                core.write_all_at(&page, offset + index * page_size())?;
             }
         }
     }
@@ -187,7 +188,7 @@ fn redirect_libraries(
         }
     }
     // Readers fetch whole buffers, beyond the end of a path.
-    names.resize(names.len().next_multiple_of(PAGE as usize) + PAGE as usize, 0);
+    names.resize(names.len().next_multiple_of(page_size() as usize) + page_size() as usize, 0);
     Ok(names)
 }
 
@@ -220,14 +221,14 @@ fn notes(cursor: &Cursor<'_>, state: &ProcessState, parts: &[Part<'_>], program:
             ..Plain::ZERO
         };
         notes.extend(note(libc::NT_PRSTATUS, bytes_of(&status)));
-        notes.extend(note(libc::NT_FPREGSET, &thread.vectors[..FLOATING_POINT_SIZE]));
+        notes.extend(note(libc::NT_FPREGSET, &floating_point_registers(&thread.vectors)));
     }
     notes.extend(note(libc::NT_AUXV, &state.auxiliary_vector));
     let files = || parts.iter().filter_map(|part| Some((part, part.path?)));
-    let mut table = bytes_of(&[files().count() as u64, PAGE]).to_vec();
+    let mut table = bytes_of(&[files().count() as u64, page_size()]).to_vec();
     for (Part { mapping, addresses, .. }, _) in files() {
         let offset = mapping.offset + (addresses.start - mapping.addresses.start);
-        table.extend(bytes_of(&[addresses.start, addresses.end, offset / PAGE]));
+        table.extend(bytes_of(&[addresses.start, addresses.end, offset / page_size()]));
     }
     table.extend(files().flat_map(|(_, path)| [path.as_os_str().as_bytes(), &[0]].concat()));
     notes.extend(note(NT_FILE, &table));

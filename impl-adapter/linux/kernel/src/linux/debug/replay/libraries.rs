@@ -3,6 +3,7 @@
 //! Those tables hold the paths that the program sees. Debuggers run outside of the simulation, and need real ones.
 
 use super::cursor::Cursor;
+use crate::linux::arch::gdb::{own_thread_storage, thread_table_field};
 use crate::linux::calls::loader::{Header, Segment};
 use crate::linux::debug::debug_protocol::{MappedFile, Mapping, ProcessState};
 use schism_linux_trap::from_bytes;
@@ -113,16 +114,15 @@ pub(super) fn thread_storage(cursor: &mut Cursor<'_>, thread: i32, entry: u64) -
     let libraries = list(cursor).ok()?;
     let index = libraries.iter().position(|library| library.entry == entry).unwrap_or(0);
     if index == 0 {
-        // Those of the executable end at the thread pointer.
         let Segment { memory_size, alignment, .. } = find_own_segment(cursor, libc::PT_TLS)?;
-        return pointer.checked_sub(memory_size.next_multiple_of(alignment.max(1)));
+        return own_thread_storage(pointer, memory_size, alignment.max(1));
     }
     // Files with such variables are numbered from 1 as they are loaded, and each thread has a table for these numbers.
     let has_storage = |it: &&Library| find_segment(cursor, it.dynamic, libc::PT_TLS).is_some();
     let number = libraries[..=index].iter().filter(has_storage).count() as u64;
-    let table: u64 = cursor.read_value(pointer + 8)?;
     let mut files = libraries.iter().filter_map(|library| library.file.as_ref());
     let is_musl = files.any(|file| file.path.to_string_lossy().contains("-musl"));
+    let table: u64 = cursor.read_value(thread_table_field(pointer, is_musl))?;
     let (length_field, slot_size) = if is_musl { (table, 8) } else { (table.wrapping_sub(16), 16) };
     cursor.read_value::<u64>(length_field).filter(|length| number <= *length)?;
     cursor.read_value(table + number * slot_size).filter(|start| ![0, u64::MAX].contains(start))

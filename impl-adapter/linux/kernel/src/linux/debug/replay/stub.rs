@@ -3,7 +3,7 @@
 use super::core_file;
 use super::cursor::{Cursor, Halt, UserTraps};
 use super::libraries::{self, Library, export};
-use crate::linux::arch::gdb::{Architecture, RegisterFile};
+use super::registers::{Architecture, RegisterFile};
 use crate::linux::debug::debug_protocol::{Mapping, Query, ThreadState, Watch};
 use gdbstub::common::{Pid, Signal, Tid};
 use gdbstub::stub::MultiThreadStopReason as StopReason;
@@ -213,7 +213,7 @@ impl multithread::MultiThreadBase for Stub<'_> {
             self.overwritten = Some(thread.clone());
         }
         registers.copy_to(&mut thread);
-        self.modify(&Query::SetRegisters(thread))
+        self.modify(&Query::SetRegisters(Box::new(thread)))
     }
 
     fn read_addrs(&mut self, start: u64, buffer: &mut [u8], _: Tid) -> TargetResult<usize, Self> {

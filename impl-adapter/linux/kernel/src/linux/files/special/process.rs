@@ -10,7 +10,8 @@ use crate::linux::calls::processes::{Id, Process};
 use crate::linux::calls::scheduling::Scheduling;
 use crate::linux::calls::system::{CLOCK_TICK, Limit};
 use crate::linux::calls::threads::Thread;
-use schism_linux_trap::PAGE;
+use schism_base::kernel_version::KernelBehaviour;
+use schism_linux_trap::page_size;
 use std::os::unix::ffi::OsStrExt;
 
 const NAMES: &str = "auxv cgroup cmdline comm cwd environ exe fd limits maps mountinfo mounts net oom_score_adj \
@@ -81,11 +82,15 @@ impl<'a> Task<'a> {
             "oom_score_adj" => text(0),
             "root" => Special::Link(b"/".into()),
             "smaps" => {
-                text(lines(regions().map(|it| describe_region_with_sizes(it, self.stack_end()))))
+                let is_shared = kernel.space_of(process.id).is_forked
+                    && kernel.boot.has(KernelBehaviour::SharedAfterFork);
+                text(lines(
+                    regions().map(|it| describe_region_with_sizes(it, self.stack_end(), is_shared)),
+                ))
             }
             "stat" => text(self.describe_in_one_line()),
             "statm" => {
-                let [size, resident] = self.sizes().map(|bytes| bytes / PAGE);
+                let [size, resident] = self.sizes().map(|bytes| bytes / page_size());
                 text(format!("{size} {resident} 0 0 0 {resident} 0"))
             }
             "status" => text(self.describe()),
@@ -168,7 +173,12 @@ impl<'a> Task<'a> {
             format!("{time} 0 {children} 0 {} {nice}", 20 + nice),
             format!("{} 0 {started}", self.threads().count()),
             // 23 to 38
-            format!("{size} {} {} 0 0 {}", resident / PAGE, u64::MAX, self.stack_end() - PAGE),
+            format!(
+                "{size} {} {} 0 0 {}",
+                resident / page_size(),
+                u64::MAX,
+                self.stack_end() - page_size()
+            ),
             format!("0 0 0 0 0 0 0 0 0 {}", libc::SIGCHLD),
             // 39 to 52
             ["0"; 14].join(" "),
@@ -246,13 +256,14 @@ fn describe_region(region: &Region, stack_end: u64) -> String {
     )
 }
 
-/// An entry of proc_pid_smaps(5).
-fn describe_region_with_sizes(region: &Region, stack_end: u64) -> String {
+/// An entry of proc_pid_smaps(5). `is_shared` says whether its private data counts as shared, as right after a fork.
+fn describe_region_with_sizes(region: &Region, stack_end: u64, is_shared: bool) -> String {
     let [size, resident] = [region.pages.size(), resident_size(region)].map(|bytes| bytes >> 10);
+    let (shared, private) = if is_shared { (resident, 0) } else { (0, resident) };
     let locked = if region.is_locked { format!("\nLocked: {size} kB") } else { String::new() };
     format!(
-        "{}\nSize: {size} kB\nRss: {resident} kB\nPss: {resident} kB\nShared_Dirty: 0 kB\n\
-         Private_Dirty: {resident} kB\nAnonHugePages: 0 kB\nSwap: 0 kB{locked}",
+        "{}\nSize: {size} kB\nRss: {resident} kB\nPss: {resident} kB\nShared_Dirty: {shared} kB\n\
+         Private_Dirty: {private} kB\nAnonHugePages: 0 kB\nSwap: 0 kB{locked}",
         describe_region(region, stack_end)
     )
 }

@@ -1,14 +1,14 @@
 //! Holds copies of a program's instructions, outside of its memory. A thread that runs a copy returns to the kernel by
 //! a jump, which is far cheaper than the signal after a single step.
 
-use crate::{Memory, OneThread, call_linux};
+use crate::{Memory, OneThread, arch, call_linux};
 use std::marker::PhantomData;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 const SIZE: u64 = 256 << 10;
-/// `jmp [rip]`. The address follows it.
-const JUMP: [u8; 6] = [0xff, 0x25, 0, 0, 0, 0];
+/// The start of the buffer is left to [`Context::step`](crate::Context::step).
+pub(crate) const STEP_SIZE: u64 = 64;
 
 /// Each host has a private buffer at this address. It is 0 if the system forbids writable code.
 static START: AtomicU64 = AtomicU64::new(0);
@@ -44,7 +44,7 @@ pub struct CopiedCode {
 pub enum UsedState {
     /// The general registers and the flags.
     Registers,
-    /// Also the base of `fs`.
+    /// Also the thread pointer.
     ThreadPointer,
     /// Also the floating-point and vector state.
     Vectors,
@@ -53,17 +53,20 @@ pub enum UsedState {
 impl CodeBuffer {
     /// An empty buffer.
     pub fn new(_: Memory) -> CodeBuffer {
-        CodeBuffer(addresses(), PhantomData)
+        CodeBuffer(addresses().start + STEP_SIZE..addresses().end, PhantomData)
     }
 
     /// Copies whole instructions that neither jump, nor call the kernel, nor depend on their address. They
     /// [are trusted](crate#trust) like the program. Returns `None` if there is no room.
     pub fn add(&mut self, code: &[u8], state: UsedState) -> Option<CopiedCode> {
-        let exit = super::context::after_copy as *const () as u64;
-        let (start, bytes) = (self.0.start, [code, &JUMP, &exit.to_le_bytes()].concat());
+        let [before, after] = arch::context::around_copy();
+        let (start, bytes) = (self.0.start, [&before, code, &after].concat());
         self.0.start = Some(start + bytes.len() as u64).filter(|end| *end <= self.0.end)?;
         // SAFETY: the addresses are in the buffer, to which no reference exists.
-        unsafe { (start as *mut u8).copy_from(bytes.as_ptr(), bytes.len()) };
+        unsafe {
+            (start as *mut u8).copy_from(bytes.as_ptr(), bytes.len());
+            arch::publish_code(start..self.0.start);
+        }
         Some(CopiedCode { start, length: code.len() as u64, state })
     }
 }
