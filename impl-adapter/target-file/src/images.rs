@@ -18,6 +18,13 @@ use std::fs;
 use std::io::{Error, Result, Write};
 use std::path::{Path, PathBuf};
 
+/// The name that images have for this computer's processor, the name that Linux has, and its variants from the oldest on.
+pub(crate) const PROCESSOR: &[&str] = if cfg!(target_arch = "aarch64") {
+    &["arm64", "aarch64", "v8"]
+} else {
+    &["amd64", "x86_64", "v1", "v2", "v3"]
+};
+
 /// The folder beside a target file in which names are looked up first.
 pub const IMAGE_FOLDER: &str = "images";
 /// The programs that can save an image.
@@ -334,10 +341,11 @@ impl Store {
         }
         let (text, layers) = archive.parts(digest)?;
         let Configuration { architecture, os, rootfs, .. } = serde_json::from_slice(&text)?;
-        if !["amd64", ""].contains(&&*architecture) || !["linux", ""].contains(&&*os) {
+        if ![PROCESSOR[0], ""].contains(&&*architecture) || !["linux", ""].contains(&&*os) {
             let found = crate::printable(&format!("{os}/{architecture}"));
             return Err(Error::other(format!(
-                "the image is for {found}, and Schism needs linux/amd64"
+                "the image is for {found}, and Schism needs linux/{}",
+                PROCESSOR[0]
             )));
         }
         let digests = rootfs.diff_ids.unwrap_or_default();

@@ -39,7 +39,7 @@ jobs:
         env:
           COMMIT: ${{ steps.find.outputs.commit }}
         run: |
-          name=schism-${SCHISM_REF#v}-x86_64-linux
+          name=schism-${SCHISM_REF#v}-$(uname -m)-linux
           url=${SCHISM_GIT%.git}/releases/download/$SCHISM_REF/$name.tar.gz
           if [[ $SCHISM_REF = v[0-9]* ]] && curl --fail --silent --show-error --location --retry 3 -O "$url"; then
             curl --fail --silent --show-error --location --retry 3 "$url.sha256" | sha256sum --check

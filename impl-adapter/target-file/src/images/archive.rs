@@ -56,16 +56,19 @@ impl Descriptor {
         format!("blobs/{}", self.digest.replacen(':', "/", 1))
     }
 
-    /// The level of x86-64 that it needs, such as `v3`.
+    /// The level of the processor that it needs, such as `v3`.
     fn variant(&self) -> &str {
-        self.platform.as_ref().and_then(|it| it.get("variant")?.as_str()).unwrap_or("v1")
+        self.platform
+            .as_ref()
+            .and_then(|it| it.get("variant")?.as_str())
+            .unwrap_or(super::PROCESSOR[2])
     }
 
     fn fits_platform(&self) -> bool {
         let is = |key: &str, wanted: &str| {
             self.platform.as_ref().and_then(|it| it.get(key)).is_none_or(|found| found == wanted)
         };
-        is("os", "linux") && is("architecture", "amd64")
+        is("os", "linux") && is("architecture", super::PROCESSOR[0])
     }
 }
 
@@ -203,7 +206,9 @@ impl Archive {
             }
         }
         match (found.is_empty(), has_other_platform) {
-            (true, true) => Err(Error::other("it has no image for linux/amd64")),
+            (true, true) => {
+                Err(Error::other(format!("it has no image for linux/{}", super::PROCESSOR[0])))
+            }
             (true, false) => {
                 Err(no_image("it has no manifest of an image, as after `docker export`"))
             }

@@ -191,9 +191,9 @@ impl Service<'_> {
         let keys = self.keys;
         self.check_keys(&keys::SERVICE, &keys.others);
         self.check_deploy();
-        let is_known = |part| matches!(part, "linux" | "amd64" | "x86_64" | "v1" | "v2" | "v3");
+        let is_known = |part| part == "linux" || crate::images::PROCESSOR.contains(&part);
         if keys.platform.as_ref().is_some_and(|platform| !platform.split('/').all(is_known)) {
-            self.errors.push("`platform` must be linux/amd64".to_owned());
+            self.errors.push(format!("`platform` must be linux/{}", crate::images::PROCESSOR[0]));
         }
         self.translate_process();
         self.translate_network();
