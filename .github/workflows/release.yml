@@ -15,7 +15,8 @@ jobs:
       - name: Pack
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
-          command -v python3 || { apt-get update && apt-get install -y python3; }
+          apt-get update
+          apt-get install -y python3 gcc-aarch64-linux-gnu qemu-user
           .ci/release --tag "$GITHUB_REF_NAME" --out dist
       - uses: actions/upload-artifact@v4
         with:
@@ -35,7 +36,7 @@ jobs:
         run: |
           (cd dist && sha256sum --check ./*.sha256)
           python3 -m venv venv
-          venv/bin/pip install --no-index dist/*.whl
+          venv/bin/pip install --no-index dist/*x86_64.whl
           venv/bin/schism check raft-rs --cases 100
       - name: Draft the release
         env:
