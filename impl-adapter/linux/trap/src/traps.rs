@@ -19,7 +19,7 @@ pub struct Fault {
     pub code: i32,
     /// The address that it concerns.
     pub address: Pointer<u8>,
-    /// What else the processor reports, such as an error code. Only `arch` knows the meaning.
+    /// Further data from the processor, such as an error code. Only `arch` knows the meaning.
     pub details: [u64; 2],
 }
 
