@@ -469,7 +469,7 @@ static void reopened_pipes(void) {
 }
 
 static void full_pipe(void) {
-    static char bytes[1 << 17];
+    static char bytes[1 << 21];
     int ends[2];
     pipe2(ends, O_NONBLOCK);
     SHOW(write(ends[1], bytes, sizeof bytes));

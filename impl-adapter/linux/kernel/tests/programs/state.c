@@ -66,7 +66,7 @@ int main(int count, char **arguments) {
         struct stat status;
         if (byte == 'q') return 7;
         if (byte == 'p') {
-            char *page = mmap(NULL, 4096, PROT_READ, MAP_SHARED, files[4], 4096);
+            char *page = mmap(NULL, 4096, PROT_READ, MAP_SHARED, files[4], getpagesize());
             mprotect(page, 4096, PROT_WRITE), sprintf(page, "ZZZZ"), mprotect(page, 4096, PROT_READ);
         }
         if (byte == 'x') {

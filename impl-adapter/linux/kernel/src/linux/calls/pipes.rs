@@ -10,8 +10,12 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-const CAPACITY: usize = 1 << 16;
 const CAPACITY_MAX: usize = 1 << 20;
+
+/// pipe(7): a new pipe holds 16 pages.
+fn usual_capacity() -> usize {
+    16 * page_size() as usize
+}
 
 pub(crate) struct Pipe {
     /// Identifies it among all files.
@@ -40,7 +44,7 @@ impl Pipe {
             number,
             is_named,
             bytes,
-            capacity: CAPACITY,
+            capacity: usual_capacity(),
             readers,
             writers,
             openings: [0; 2],
@@ -121,7 +125,7 @@ impl Kernel {
     /// Gives the running process the reading end of a pipe that has these bytes and no writer.
     pub(crate) fn open_filled_pipe(&mut self, bytes: Vec<u8>) {
         let pipe = Pipe::new(self.files.new_number(), false);
-        pipe.borrow_mut().capacity = bytes.len().max(CAPACITY);
+        pipe.borrow_mut().capacity = bytes.len().max(usual_capacity());
         pipe.borrow_mut().bytes = bytes.into();
         self.open_pipe(&pipe, OpenFlags::NONE);
     }
