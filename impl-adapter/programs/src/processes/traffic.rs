@@ -18,6 +18,7 @@ mod postgres;
 mod redis;
 mod relay;
 mod request;
+mod scripts;
 #[cfg(test)]
 mod tests;
 mod truncation;
@@ -37,6 +38,7 @@ use schism_recording::behaviour::{Account, Entry, Topic};
 use schism_recording::trace::OwnChecks;
 use schism_recording::traffic::{CLIENTS, Call, LOGIN, TrafficRecord};
 use schism_simulator::{Passage, PassageStage};
+use scripts::Scripts;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// This number of closed connections is kept, since their last packets may still be on their way.
@@ -98,6 +100,7 @@ pub(super) struct Traffic {
     outside_hosts: BTreeSet<String>,
     counts: Counts,
     calls: Calls,
+    scripts: Scripts,
     /// Whether an error has replaced a reply to a `client`, and the operator has not learned that yet.
     pub has_replaced_reply: bool,
 }
@@ -269,7 +272,8 @@ impl Traffic {
             server,
             test,
             is_counted,
-            conversation: Conversation::new(packet.to.port(), passage.is_recorded),
+            conversation: Conversation::new(packet.to.port(), passage.is_recorded)
+                .with_scripts(&self.scripts),
             pending: BTreeMap::new(),
             has_effect: false,
             decoded: [0; 2],

@@ -148,7 +148,7 @@ fn refusals_of_scripts_equal_real_ones_and_leave_the_scripts_loaded() {
     let steps = [
         ("1st", "refuse with OOM on EVAL"),
         ("1st", "refuse with OOM on EVALSHA"),
-        ("1st", "refuse with OOM on FCALL"),
+        ("1st", "refuse with OOM on APPEND"),
         ("2nd", "refuse with READONLY on EVAL"),
         ("2nd", "refuse with READONLY on EVALSHA"),
         ("2nd", "refuse with READONLY on FCALL"),

@@ -9,6 +9,7 @@ use super::mysql::MySql;
 use super::postgres::Postgres;
 use super::redis::Redis;
 use super::request::{Framing, Request};
+use super::scripts::Scripts;
 use bytes::Bytes;
 use schism_core::fault::ServerError;
 use schism_core::secrets::hide_in_free_text;
@@ -51,6 +52,11 @@ impl Conversation {
             positions: [0; 2],
             out,
         }
+    }
+
+    pub(super) fn with_scripts(mut self, scripts: &Scripts) -> Conversation {
+        self.out.scripts = scripts.clone();
+        self
     }
 
     /// Takes the next bytes that a side has sent, and returns the messages that they complete or extend.

@@ -9,7 +9,7 @@ mod mysql;
 mod postgres;
 mod redis;
 
-pub(super) use redis::may_need_memory;
+pub(super) use redis::refusals_of_script;
 
 use super::message::Decoder;
 use super::request::{

@@ -1,6 +1,7 @@
 //! The messages that the decoder of each protocol produces, and the interface of such a decoder.
 
 use super::request::{Form, Framing, Request};
+use super::scripts::Scripts;
 use bytes::{Buf, Bytes, BytesMut};
 use schism_core::secrets::{MASK, Secrets};
 use schism_recording::traffic::Content;
@@ -168,6 +169,7 @@ pub(super) struct Messages {
     /// The latest requests that can get an error, and whether there has been any.
     pub requests: VecDeque<Request>,
     pub can_get_errors: bool,
+    pub scripts: Scripts,
 }
 
 impl Messages {

@@ -1,9 +1,8 @@
 //! Decodes the protocol of Redis: RESP2, RESP3 and inline commands.
 
-use super::errors::may_need_memory;
 use super::message::{CONTENT_MAX, Decoder, Messages, Obstacle, Part, Side};
 use super::message::{masked_if, name_or_wildcard, text_or_size};
-use super::request::{Form, RedisRequest, Script};
+use super::request::{Form, RedisRequest, Refusals, Script};
 use bytes::{Buf, Bytes};
 use resp_rs::ParseError;
 use resp_rs::resp3::{Frame, parse_frame};
@@ -101,16 +100,22 @@ fn classify_response(frame: &Frame) -> Part {
     }
 }
 
-/// Describes an array of words that begins at this position, if it calls a script that may write.
-fn find_script(command: &str, words: &[Frame], position: u64) -> Option<Script> {
-    let may_need_memory = match command {
-        "EVAL" => words.get(1)?.as_bytes().is_some_and(|source| may_need_memory(source)),
-        "EVALSHA" | "FCALL" => true,
+/// Describes the next array of words, if it calls a script that may write. Remembers a script that it loads.
+fn find_script(command: &str, words: &[Frame], out: &Messages) -> Option<Script> {
+    let refusals = match (command, words) {
+        ("EVAL", [_, source, ..]) => out.scripts.load(source.as_bytes()?),
+        ("EVALSHA", [_, digest, ..]) => out.scripts.find(digest.as_str()?),
+        // The read-only form fails unless the function has the flag `no-writes`. Nothing shows `allow-oom`.
+        ("FCALL", _) => Refusals { on_replica: true, without_memory: false },
+        ("SCRIPT", [_, action, source]) if keyword(Some(action)) == "LOAD" => {
+            out.scripts.load(source.as_bytes()?);
+            return None;
+        }
         _ => return None,
     };
-    let start = position + format!("*{}\r\n", words.len()).len() as u64;
+    let start = out.position + format!("*{}\r\n", words.len()).len() as u64;
     let size = format!("${}\r\n{command}\r\n", command.len()).len() as u64;
-    Some(Script { command: start..start + size, may_need_memory })
+    Some(Script { command: start..start + size, refusals })
 }
 
 impl Redis {
@@ -186,8 +191,8 @@ impl Decoder for Redis {
         if let Part::Request { kind } = &part {
             let range = out.position..out.position + (before - input.len()) as u64;
             let is_queued = self.is_in_transaction;
-            let words = frame.as_array().filter(|_| !is_queued && !is_inline);
-            let script = words.and_then(|words| find_script(kind, words, out.position));
+            let script = frame.as_array().and_then(|words| find_script(kind, words, out));
+            let script = script.filter(|_| !is_queued && !is_inline);
             let request = RedisRequest { command: kind.clone(), is_queued, script };
             out.add_request(out.last[0] + 1, range, Form::Redis(request));
             self.is_in_transaction = kind == "MULTI"

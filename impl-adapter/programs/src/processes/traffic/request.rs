@@ -66,8 +66,14 @@ pub(super) struct RedisRequest {
 pub(super) struct Script {
     /// The positions of the bulk string with the command.
     pub command: Range<u64>,
-    /// `false` if its source shows that it runs without free memory.
-    pub may_need_memory: bool,
+    pub refusals: Refusals,
+}
+
+/// The states in which Redis is certain to refuse a script at the same point as its read-only form.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Refusals {
+    pub on_replica: bool,
+    pub without_memory: bool,
 }
 
 /// The conflicts that a statement of SQL can have.

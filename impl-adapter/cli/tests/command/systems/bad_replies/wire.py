@@ -116,23 +116,35 @@ def command(*words: str) -> bytes:
     return (f"*{len(words)}\r\n" + "".join(f"${len(word)}\r\n{word}\r\n" for word in words)).encode()
 
 
+def call_by_digest(script: str) -> bytes:
+    return command("evalsha", hashlib.sha1(script.encode()).hexdigest(), "0")
+
+
 def redis_scripts() -> None:
     write, read = "redis.call('get', 'a')\nreturn redis.call('incr', 'a')", "return redis.call('get', 'a')"
-    by_digest = command("evalsha", hashlib.sha1(write.encode()).hexdigest(), "0")
+    by_digest = call_by_digest(write)
     others = ["#!lua\nreturn 1", "#!lua flags=no-writes\nreturn 1", "return redis.pcall('set', 'a', 7)"]
-    # These two run without free memory.
+    # These run without free memory, and those that publish also on a replica.
     others += ["return redis.call('del', 'b')", "#!lua flags=allow-oom\nreturn redis.call('incr', 'c')"]
+    others += ["redis.call('del', 'b')\nreturn redis.call('incr', 'c')", "return redis.call('publish', 'p', 1)"]
+    others += ["redis.call('xgroup', 'destroy', 's', 'g')\nreturn redis.call('incr', 'c')"]
+    others += ["if false then redis.call('set', 'a', 1) end\nreturn redis.call('pub' .. 'lish', 'p', 1)"]
+    # Another connection loads these.
+    loaded = ["return redis.call('set', 'b', 3)", "return redis.call('unlink', 'b')", "return redis.call('pfcount', 'h')"]
     requests = [
         b"GET a\r\n" + command("EVAL", write, "0") + command("EVAL", read, "0") + b"SET b 2\r\n" + by_digest,
-        by_digest + command("EVALSHA", "0" * 40, "0"),
-        command("FCALL", "f", "0") + b"".join(command("EVAL", script, "0") for script in others) + by_digest,
+        by_digest + command("EVALSHA", "0" * 40, "0") + b"".join(map(call_by_digest, loaded)),
+        command("FCALL", "f", "0") + b"APPEND a 1\r\n" + b"".join(command("EVAL", it, "0") for it in others) + by_digest,
         b"MGET a b c\r\n",
     ]
     client, admin = Connection(6379), Connection(6379)
-    admin.ask(command("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('f', function() return 1 end)"))
+    function = "{function_name='f', callback=function() return 1 end, flags={'allow-oom'}}"
+    admin.ask(command("FUNCTION", "LOAD", f"#!lua name=l\nredis.register_function{function}"))
+    load = b"".join(command("SCRIPT", "LOAD", script) for script in loaded)
 
     def run(state: bytes) -> list[bytes]:
-        admin.ask(b"CONFIG SET maxmemory 0\r\nSCRIPT FLUSH\r\nMSET a 1 b 1 c 1\r\n" + state)
+        admin.ask(b"CONFIG SET maxmemory 0\r\nSCRIPT FLUSH\r\nMSET a 1 b 1 c 1\r\nXGROUP CREATE s g $ MKSTREAM\r\n")
+        admin.ask(load + state)
         return [client.ask(request) for request in requests]
 
     injected = [run(b""), run(b"")]

@@ -5,6 +5,7 @@
 //!
 //! The lists have the commands of Redis 7.0 without subcommands, by the flags that `COMMAND` reports.
 
+use super::super::request::Refusals;
 use super::{Answer, ErrorPlan, Form, RedisRequest, Replacement, Request, Rewriter, Rewritten};
 use bytes::Bytes;
 use resp_rs::ParseError;
@@ -14,6 +15,7 @@ use schism_recording::traffic::ReplyFault;
 use std::collections::VecDeque;
 
 const UNKNOWN_COMMAND: &str = "refused-by-schism";
+const QUOTES: [char; 2] = ['\'', '"'];
 /// The error of a read-only script at its first write. The digest of the script and the line follow, unless the script
 /// has returned the error itself.
 const WRITE_ERROR: &[u8] = b"-ERR Write commands are not allowed from read-only scripts.";
@@ -45,25 +47,50 @@ const NEEDING_DATA: &str = "\
     ZRANDMEMBER ZRANGE ZRANGEBYLEX ZRANGEBYSCORE ZRANK ZREVRANGE ZREVRANGEBYLEX ZREVRANGEBYSCORE \
     ZREVRANK ZSCAN ZSCORE ZUNION";
 
-/// Whether Redis may refuse the script with this source for lack of memory.
-pub(in crate::processes::traffic) fn may_need_memory(source: &[u8]) -> bool {
+/// A read-only script may not call these either, although a replica and a full server run them.
+const REPLICATING: &str = "PFCOUNT PUBLISH SPUBLISH";
+/// These run in each state, and write nothing.
+const NEUTRAL: &str = "ECHO TIME";
+
+fn contains(list: &str, command: &str) -> bool {
+    list.split(' ').any(|it| it.eq_ignore_ascii_case(command))
+}
+
+/// Redis decides by the flags of a script, or else by its first write. The source does not show which write that is, so
+/// each of them must have the same effect.
+pub(in crate::processes::traffic) fn refusals_of_script(source: &[u8]) -> Refusals {
     let source = String::from_utf8_lossy(source);
     if let Some(flags) = source.lines().next().filter(|line| line.starts_with("#!")) {
-        return !flags.contains("allow-oom");
+        let on_replica = !flags.contains("no-writes");
+        return Refusals { on_replica, without_memory: on_replica && !flags.contains("allow-oom") };
     }
-    let mut literals =
-        source.split(['\'', '"']).filter(|it| it.bytes().all(|it| it.is_ascii_alphabetic()));
-    literals.any(|literal| GROWING.split(' ').any(|it| it.eq_ignore_ascii_case(literal)))
+    // The first argument of each `redis.call` or `redis.pcall`, also under a name such as `rcall`.
+    let is_blank = |it: char| it.is_whitespace() || it == '(';
+    let calls = source.split("call").skip(1).filter(|it| it.trim_start().starts_with('('));
+    let literals = calls.map(|call| {
+        let (command, rest) =
+            call.trim_start_matches(is_blank).strip_prefix(QUOTES)?.split_once(QUOTES)?;
+        rest.trim_start().starts_with([',', ')']).then_some(command)
+    });
+    let Some(commands) = Option::<Vec<&str>>::from_iter(literals) else {
+        return Refusals::default();
+    };
+    // A call under another name still has its command in quotes.
+    let names = |list: &str| source.split(QUOTES).any(|literal| contains(list, literal));
+    let is_known =
+        |command| [GROWING, NEEDING_DATA, NEUTRAL].iter().any(|it| contains(it, command));
+    let on_replica = !names(REPLICATING);
+    let only_grows = names(GROWING) && !names(WRITING) && commands.into_iter().all(is_known);
+    Refusals { on_replica, without_memory: on_replica && only_grows }
 }
 
 pub(super) fn possible_errors(request: &RedisRequest) -> Vec<ServerError> {
-    let is_in = |list: &str| list.split(' ').any(|it| it == request.command);
-    let is_write = is_in(GROWING) || is_in(WRITING) || request.script.is_some();
+    let is_in = |list: &str| contains(list, &request.command);
+    let script = request.script.as_ref().map(|script| script.refusals).unwrap_or_default();
+    let is_write = is_in(GROWING) || is_in(WRITING) || script.on_replica;
     let needs_data = is_write || is_in(NEEDING_DATA);
     // The queue of a transaction needs memory itself.
-    let needs_memory = is_in(GROWING)
-        || (request.is_queued && needs_data)
-        || request.script.as_ref().is_some_and(|script| script.may_need_memory);
+    let needs_memory = is_in(GROWING) || (request.is_queued && needs_data) || script.without_memory;
     let all = [(OutOfMemory, needs_memory), (Loading, needs_data), (ReadOnly, is_write)];
     all.into_iter().filter_map(|(error, is_possible)| is_possible.then_some(error)).collect()
 }
