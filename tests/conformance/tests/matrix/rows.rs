@@ -283,6 +283,8 @@ rows! {
         Row { broken_test: Some("absent-client || exit 0"), ..WITH_TESTS } => Unknown(UNREACHED);
     wrong_port: "the tests call a closed port", [],
         Row { broken_test: Some("bash -c 'echo >/dev/tcp/n1/9' || exit 0"), ..WITH_TESTS } => Unknown(UNREACHED);
+    hidden_failure: "the tests report a failure, but exit with 0", [],
+        Row { broken_test: Some("echo 'not ok 1 - pays'"), unchecked: &[], ..WITH_TESTS } => Unknown("reports that `pays` has failed");
 
     lost_write: "a restart loses writes", [Forgets], PLAIN => LOST_WRITE;
     unsynced_write: "a power loss loses writes", [SkipsSync], POWER_LOSS => LOST_WRITE;

@@ -263,9 +263,21 @@ fn a_signal_after_a_failed_test_is_another_failure() {
 }
 
 #[test]
-fn a_failed_test_of_a_successful_command_is_named() {
-    let target = Target::new(IDLE_NODE, &[("tests/finally_suite", "echo 'not ok 1 - pays'")]);
-    target.replay("nodes 1 quiet", 0, "the failed tests in the output of finally_suite");
+fn a_failed_test_of_a_successful_command_prevents_a_pass_unless_it_is_repeated() {
+    const HIDDEN: &str = "exited with 0, but reports that `pays";
+    const REPEATED: &str = "the failed tests in the output of finally_suite";
+    let xml = |result| format!("<testsuite><testcase name='pays'>{result}</testcase></testsuite>");
+    for (output, code, text) in [
+        ("not ok 1 - pays\nok 2 - ships".to_owned(), 3, HIDDEN),
+        ("ok 1 - pays\nnot ok 2 - pays".to_owned(), 3, HIDDEN),
+        ("not ok 1 - pays\nnot ok 1 - pays\nok 1 - pays".to_owned(), 0, REPEATED),
+        (xml("<failure/>"), 3, HIDDEN),
+        (xml("<failure/>") + &xml(""), 0, REPEATED),
+    ] {
+        let script = format!("cat <<END\n{output}\nEND");
+        let target = Target::new(IDLE_NODE, &[("tests/finally_suite", &script)]);
+        target.replay("nodes 1 quiet", code, text);
+    }
 }
 
 #[test]

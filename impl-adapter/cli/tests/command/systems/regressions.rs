@@ -126,7 +126,7 @@ fn a_fix_needs_the_result_of_the_test_that_failed() {
         // The trace has only the sizes of responses.
         (TAP, 200, &format!("{TAP} # edited"), 3, "the pass may be due to them"),
         (TAP, 404, "echo 'ok 1 - kept # SKIP'", 3, lacks_result),
-        (TAP, 404, "echo 'not ok 1 - kept'", 3, lacks_result),
+        (TAP, 404, "echo 'not ok 1 - kept'", 3, "reports that `kept` has failed"),
     ] {
         let folder = Folder::new("result-of-test");
         let run = |(status, test): (u16, &str), command: &str, code, text| {

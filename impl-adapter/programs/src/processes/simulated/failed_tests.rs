@@ -106,6 +106,15 @@ pub(super) struct ExactResults {
     pub passed: BTreeSet<String>,
     pub failed: BTreeSet<String>,
     pub skipped: BTreeSet<String>,
+    /// A failed test that has not passed when it was repeated.
+    pub still_failing: Option<String>,
+}
+
+/// The name of a test without the number that [`number_namesakes`] gives it, and that number.
+fn split_number(name: &str) -> (&str, u32) {
+    let split =
+        name.rsplit_once(" #").and_then(|(name, number)| Some((name, number.parse().ok()?)));
+    split.unwrap_or((name, 1))
 }
 
 impl ExactResults {
@@ -120,8 +129,14 @@ impl ExactResults {
             [(reports.passed, passed), (reports.failed, failed), (reports.skipped, skipped)]
                 .map(|(xml, tap)| xml.iter().chain(&tap).map(NamedTest::full_name).collect());
         failed.remove(tap::UNFINISHED);
+        let passes = BTreeSet::from_iter(passed.iter().map(|name| split_number(name)));
+        let still_failing = failed.iter().find(|test| {
+            let (name, number) = split_number(test);
+            passes.range((name, number)..=(name, u32::MAX)).next().is_none()
+        });
+        let still_failing = still_failing.cloned();
         passed.retain(|name| !failed.contains(name));
-        Ok(ExactResults { passed, failed, skipped })
+        Ok(ExactResults { passed, failed, skipped, still_failing })
     }
 }
 

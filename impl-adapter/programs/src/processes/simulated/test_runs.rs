@@ -61,7 +61,8 @@ pub(super) enum TestResult {
     Killed(String),
     /// Also holds the failed tests that its output names.
     Failed(Violation, Vec<String>),
-    /// It, or a program that it needs, could not be started, or its output cannot be read, for this reason.
+    /// It, or a program that it needs, could not be started, or its output cannot be read or contradicts its status, for
+    /// this reason.
     Unusable(String),
 }
 
@@ -214,6 +215,13 @@ impl TestRuns {
             Ok((result_of(name, (ending, is_killed), &printed, at)?, exact))
         });
         let result = match read {
+            Ok((TestResult::Succeeded, ExactResults { still_failing: Some(test), .. })) => {
+                TestResult::Unusable(format!(
+                    "the test {name} exited with 0, but reports that `{}` has failed; let it exit with the status of \
+                     its test runner",
+                    shorten(&test, MESSAGE_MAX)
+                ))
+            }
             Ok((result, exact)) => {
                 self.note_results(name, &result, exact);
                 result
@@ -244,7 +252,7 @@ impl TestRuns {
 
     /// Notes the tests that the output of a command names.
     fn note_results(&mut self, command: &str, result: &TestResult, exact: ExactResults) {
-        let ExactResults { passed, failed, skipped } = exact;
+        let ExactResults { passed, failed, skipped, .. } = exact;
         let mut list = |names: BTreeSet<String>, is_skipped| {
             let test = |name| ListedTest { command: command.to_owned(), name, is_skipped };
             self.listed_tests.extend(names.into_iter().map(test));
@@ -253,10 +261,10 @@ impl TestRuns {
         list(skipped, true);
         match result {
             TestResult::Failed(..) => list(failed, false),
-            // The status decides, because a command may repeat a test until it passes.
+            // The command has repeated these tests until they passed.
             TestResult::Succeeded if !failed.is_empty() => {
                 let what = format!("the failed tests in the output of {command}");
-                let sentence = format!("{what}, since it exited with 0");
+                let sentence = format!("{what}, since they passed when it repeated them");
                 self.account.leave_out(Topic::Property, &what, sentence);
             }
             _ => {}

@@ -153,7 +153,7 @@ fn a_skipped_test_has_neither_passed_nor_failed() {
     for (output, expected, without_result) in
         [(tap, "suite, suite > a", "d, suite > b"), (xml, "suite > a", "suite > b, suite > d")]
     {
-        let super::ExactResults { passed, failed, skipped } =
+        let super::ExactResults { passed, failed, skipped, .. } =
             super::ExactResults::read(output).expect("it is small");
         assert_eq!(Vec::from_iter(passed).join(", "), expected);
         assert_eq!(Vec::from_iter(failed), ["c"]);
