@@ -1,5 +1,6 @@
 //! Decodes the protocol of Redis: RESP2, RESP3 and inline commands.
 
+use super::errors::refusals_of_script;
 use super::message::{CONTENT_MAX, Decoder, Messages, Obstacle, Part, Side};
 use super::message::{masked_if, name_or_wildcard, text_or_size};
 use super::request::{Form, RedisRequest, Refusals, Script};
@@ -103,12 +104,12 @@ fn classify_response(frame: &Frame) -> Part {
 /// Describes the next array of words, if it calls a script that may write. Remembers a script that it loads.
 fn find_script(command: &str, words: &[Frame], out: &Messages) -> Option<Script> {
     let refusals = match (command, words) {
-        ("EVAL", [_, source, ..]) => out.scripts.load(source.as_bytes()?),
+        ("EVAL", [_, source, ..]) => out.scripts.load(source.as_bytes()?, refusals_of_script),
         ("EVALSHA", [_, digest, ..]) => out.scripts.find(digest.as_str()?),
         // The read-only form fails unless the function has the flag `no-writes`. Nothing shows `allow-oom`.
         ("FCALL", _) => Refusals { on_replica: true, without_memory: false },
         ("SCRIPT", [_, action, source]) if keyword(Some(action)) == "LOAD" => {
-            out.scripts.load(source.as_bytes()?);
+            out.scripts.load(source.as_bytes()?, refusals_of_script);
             return None;
         }
         _ => return None,

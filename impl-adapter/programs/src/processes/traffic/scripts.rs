@@ -1,6 +1,5 @@
 //! Remembers the scripts that Redis gets in a run, since a call by digest does not show which refusals are possible.
 
-use super::errors::refusals_of_script;
 use super::request::Refusals;
 use sha1::{Digest, Sha1};
 use std::collections::BTreeMap;
@@ -11,10 +10,11 @@ use std::sync::{Arc, Mutex};
 pub(super) struct Scripts(Arc<Mutex<BTreeMap<String, Refusals>>>);
 
 impl Scripts {
-    pub(super) fn load(&self, source: &[u8]) -> Refusals {
+    /// Calls `analyse` only for a new source.
+    pub(super) fn load(&self, source: &[u8], analyse: fn(&[u8]) -> Refusals) -> Refusals {
         let digest = String::from_iter(Sha1::digest(source).iter().map(|it| format!("{it:02x}")));
         let mut known = self.0.lock().expect("no holder panics");
-        *known.entry(digest).or_insert_with(|| refusals_of_script(source))
+        *known.entry(digest).or_insert_with(|| analyse(source))
     }
 
     /// An unknown script gets no refusals.
