@@ -51,7 +51,7 @@ pub struct Frame {
     pub line: Option<String>,
 }
 
-/// A process of a node that has died of `SIGSEGV`, `SIGBUS`, `SIGILL`, `SIGFPE` or `SIGABRT`, or in a handler of one.
+/// A process of a node that has died of a [crash signal](crash_signal_name), or in a handler of one.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Crash {
     /// The id of the process.
@@ -73,6 +73,8 @@ pub struct Crash {
 pub const fn crash_signal_name(signal: i32) -> Option<&'static str> {
     match signal {
         4 => Some("SIGILL"),
+        // `__builtin_trap` raises this one on arm64, and the one above on x86-64.
+        5 => Some("SIGTRAP"),
         6 => Some("SIGABRT"),
         7 => Some("SIGBUS"),
         8 => Some("SIGFPE"),

@@ -125,9 +125,10 @@ impl Defect {
     #[must_use]
     pub fn violation(&self, node: NodeId, at: Time, explanation: String) -> Violation {
         let (clause, rule) = match self.kind {
-            DefectKind::Crash(_) => {
-                (CRASH, "no process of a node dies of SIGSEGV, SIGBUS, SIGILL, SIGFPE or SIGABRT")
-            }
+            DefectKind::Crash(_) => (
+                CRASH,
+                "no process of a node dies of SIGSEGV, SIGBUS, SIGILL, SIGTRAP, SIGFPE or SIGABRT",
+            ),
             DefectKind::Sanitizer => {
                 (SANITIZER_REPORT, "no sanitizer or race detector finds an error in a node")
             }

@@ -174,21 +174,29 @@ fn shards_of_different_builds_form_no_search() {
 }
 
 #[test]
+fn a_child_that_dies_of_a_trap_has_crashed() {
+    let keys = "nodes = 1\nstart = 'sh {here}/node.sh'\ntests = 'tests'";
+    let target = Target::new(keys, &[("tests/finally_wait", "sleep 2")]);
+    target.write("node.sh", "sh -c 'sleep 1; kill -TRAP $$; :' &\nexec sleep 9999");
+    target.replay("nodes 1 quiet", 1, "had a SIGTRAP");
+}
+
+#[test]
 #[ignore = "needs python3"]
 fn a_silent_child_is_listed_unless_it_is_expected() {
     let child = "import os, signal, time
 time.sleep(1)
 if not os.fork():
-    signal.raise_signal(signal.SIGTRAP)
+    signal.raise_signal(signal.SIGUSR1)
 time.sleep(9999)";
-    for (key, is_listed) in [("", true), ("expected-exits = 'python3 SIGTRAP'", false)] {
+    for (key, is_listed) in [("", true), ("expected-exits = 'python3 SIGUSR1'", false)] {
         let keys =
             format!("nodes = 1\nstart = 'python3 -S {{here}}/node.py'\ntests = 'tests'\n{key}");
         let target = Target::new(&keys, &[("tests/finally_wait", "sleep 2")]);
         target.write("node.py", child);
         let report = target.replay("nodes 1 quiet", 0, "pass");
         assert_eq!(
-            report.contains("`python3` that ended (signal: 5 (SIGTRAP))"),
+            report.contains("`python3` that ended (signal: 10 (SIGUSR1))"),
             is_listed,
             "{report}"
         );
