@@ -14,6 +14,12 @@ fn check(result: c_long) -> Result<usize> {
     usize::try_from(result).map_err(|_| Error::last_os_error())
 }
 
+/// The size of a page of memory in bytes.
+pub(super) fn page_size() -> u64 {
+    // SAFETY: the function only reads the auxiliary vector.
+    unsafe { libc::getauxval(libc::AT_PAGESZ) }
+}
+
 /// The next part of a file that is no hole, from an offset on.
 pub(super) fn next_data(file: &File, offset: u64) -> Result<Option<Range<u64>>> {
     // SAFETY: the call takes no pointer.

@@ -370,10 +370,12 @@ impl Recorder {
         memory: &Range<u64>,
         waited: Duration,
     ) -> Result<Decision> {
-        if !memory.start.is_multiple_of(schism_files_core::PAGE as u64) {
+        let page = kernel::page_size();
+        let end = memory.end.checked_next_multiple_of(page);
+        let Some(end) = end.filter(|_| memory.start.is_multiple_of(page)) else {
             return Ok(Decision::Pass);
-        }
-        for (inode, range) in caller.mapped_files(memory, self.record.root())? {
+        };
+        for (inode, range) in caller.mapped_files(&(memory.start..end), self.record.root())? {
             self.record.note_mapped(inode);
             if self.delays_sync(caller, waited)? {
                 return Ok(Decision::Wait);
