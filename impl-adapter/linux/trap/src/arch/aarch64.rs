@@ -17,7 +17,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 /// The end of the addresses that Linux gives to a process.
 pub(crate) const ADDRESS_END: u64 = 1 << 48;
 /// The reason why [`trap_calls`] fails.
-pub(crate) const MISSING_TRAP: &str = "Linux has refused a seccomp filter";
+pub(crate) const MISSING_TRAP: &str =
+    "Linux has refused a seccomp filter, as in an emulated container for another processor";
 
 /// The size of a page in bytes: 4, 16 or 64 KiB.
 pub fn page_size() -> u64 {

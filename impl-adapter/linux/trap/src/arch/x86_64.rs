@@ -18,7 +18,8 @@ use std::ops::Range;
 /// The end of the addresses that Linux gives to a process.
 pub(crate) const ADDRESS_END: u64 = 1 << 47;
 /// The reason why [`trap_calls`] fails.
-pub(crate) const MISSING_TRAP: &str = "syscall user dispatch is missing; it came with Linux 5.11";
+pub(crate) const MISSING_TRAP: &str = "syscall user dispatch is missing; it came with Linux 5.11, and an emulated container for another \
+                                       processor lacks it";
 
 /// The size of a page in bytes.
 #[inline(always)]
