@@ -80,6 +80,15 @@ fn a_pass_on_another_architecture_is_no_fix_until_the_file_names_it() {
 }
 
 #[test]
+fn a_known_failure_of_another_architecture_is_not_said_to_be_gone() {
+    let folder = TempFolder::new("foreign-known");
+    super::mark_as_known(&save_foreign_failure(&folder, UNLUCKY_KEY), "key 2 is unlucky");
+    let search = service(&folder, no_quirk).try_run(&mut |_| {}).expect("it can be checked");
+    let report = &search.report;
+    assert!(report.contains("s390x") && !report.contains("no longer occurs"), "{report}");
+}
+
+#[test]
 fn a_neighbour_finds_the_failure_of_another_architecture() {
     // The bug needs certain random numbers, so another seed stands for the other timing.
     let bug: Quirk = |event, io| {

@@ -1,7 +1,7 @@
 //! Shows the distinct failures of a search and the results of its episodes, as tables and as JSON.
 
 use crate::json::json_object;
-use schism::check::CheckReport;
+use schism::check::{CheckReport, ReplayResult};
 use schism_report::explain::{Report, ReportTopic, format_count, format_number, printable};
 use schism_search::case::Parent;
 use schism_search::failures::{DistinctFailure, FailureStatus};
@@ -43,7 +43,12 @@ pub(super) fn failure_table(checked: &CheckReport, cases: u64) -> Option<String>
             text += &format!("\n{:34}needs {}", "", identity.faults);
         }
         if let Some(reason) = reason(row) {
-            let ending = if row.cases > 0 || row.file_fails { "" } else { "; it no longer occurs" };
+            let replay = checked.replayed.iter().find(|(path, _)| row.file.as_ref() == Some(path));
+            let ending = match replay {
+                _ if row.cases > 0 || row.file_fails => "",
+                Some((_, ReplayResult::Unknown(_))) => "; its file has no verdict",
+                _ => "; it no longer occurs",
+            };
             text += &format!("\n{:34}{}{ending}", "", printable(reason));
         }
         if let Some(directory) = row.case_files.first().and_then(|file| file.parent()) {

@@ -260,7 +260,7 @@ pub(crate) fn report_hunt(
     if finding == Finding::Nothing && failing.is_empty() && tally.undecided() == 0 {
         run_controls(engine, seed, &mut tally);
     }
-    close_account(&engine.subject, &mut tally, &statistics.failures);
+    close_account(&engine.subject, &mut tally, &saved_results.with_evidence(&statistics.failures));
     // A new failure without a file would be lost if the report were about another one.
     let is_first = |found: &Counterexample<AnyOp>| {
         !saved_results.contains(&found.violation.failure)

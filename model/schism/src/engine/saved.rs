@@ -82,6 +82,11 @@ impl FailingFile {
 }
 
 impl SavedResults {
+    /// Leaves out the failures of which nothing is known, so that no report says that they are gone.
+    pub(crate) fn with_evidence(&self, failures: &[DistinctFailure]) -> Vec<DistinctFailure> {
+        failures.iter().filter(|it| !is_undecided(it, &self.replayed)).cloned().collect()
+    }
+
     /// Whether a mark is for this failure of a schedule.
     fn is_known(&self, run: &Identity) -> bool {
         self.known.iter().any(|known| known.covers(run))
@@ -151,6 +156,14 @@ fn validate_mark(saved: SavedFailure) -> Result<SavedFailure, Error> {
         Some("") => Err(Error::new(format!("`# {KNOWN}` needs a reason on the same line"))),
         _ => Ok(saved),
     }
+}
+
+/// Whether no run has shown a failure, and its file had no verdict.
+fn is_undecided(failure: &DistinctFailure, replayed: &[(PathBuf, ReplayResult)]) -> bool {
+    let lacks_verdict = |(path, result): &(PathBuf, ReplayResult)| {
+        failure.file.as_ref() == Some(path) && matches!(result, ReplayResult::Unknown(_))
+    };
+    failure.cases == 0 && !failure.file_fails && replayed.iter().any(lacks_verdict)
 }
 
 /// Reads the saved failures of the check and of its aliases, if it replays them.

@@ -310,10 +310,10 @@ pub(crate) fn remaining_symptom(failure: &Failure, trace: &Trace<AnyNode>) -> Op
 fn other_architecture(subject: &Subject<AnyNode>, saved: &SavedFailure) -> Option<String> {
     let names = subject.other_architectures(saved)?;
     Some(format!(
-        "it was saved on {}, so it may pass only because the timing differs on {ARCH}. If it also passes there, give \
-         the file the comment `# arch   {} {ARCH}`",
-        names[0],
-        names.join(" ")
+        "it was saved on {original}, so it may pass only because {ARCH} differs, as in its timing. Once it passes on \
+         {original}, give the file the comment `# arch   {} {ARCH}`",
+        names.join(" "),
+        original = names[0]
     ))
 }
 

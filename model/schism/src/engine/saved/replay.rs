@@ -187,10 +187,13 @@ pub(crate) fn report_saved_failure(
     let (mut checked, _) =
         of_neighbour.unwrap_or_else(|| replay_parsed(&engine, &saved, &schedule, path, &place));
     if checked.verdict != CheckVerdict::Fail {
+        let second_run = match checked.replayed.last() {
+            Some((_, ReplayResult::Unknown(reason))) => format!("had no verdict: {reason}"),
+            _ => "passed: the nodes are nondeterministic".to_owned(),
+        };
         checked.set_failure(&file.failure);
         checked.set_text(format!(
-            "{}: FAILED, {}\n\n  {place}\n  failed once and then passed: the nodes are \
-             nondeterministic",
+            "{}: FAILED, {}\n\n  {place}\n  failed once and then {second_run}",
             checked.name, file.failure
         ));
     }
