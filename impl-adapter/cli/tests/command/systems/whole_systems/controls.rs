@@ -187,16 +187,16 @@ fn a_silent_child_is_listed_unless_it_is_expected() {
     let child = "import os, signal, time
 time.sleep(1)
 if not os.fork():
-    signal.raise_signal(signal.SIGUSR1)
+    signal.raise_signal(signal.SIGSYS)
 time.sleep(9999)";
-    for (key, is_listed) in [("", true), ("expected-exits = 'python3 SIGUSR1'", false)] {
+    for (key, is_listed) in [("", true), ("expected-exits = 'python3 SIGSYS'", false)] {
         let keys =
             format!("nodes = 1\nstart = 'python3 -S {{here}}/node.py'\ntests = 'tests'\n{key}");
         let target = Target::new(&keys, &[("tests/finally_wait", "sleep 2")]);
         target.write("node.py", child);
         let report = target.replay("nodes 1 quiet", 0, "pass");
         assert_eq!(
-            report.contains("`python3` that ended (signal: 10 (SIGUSR1))"),
+            report.contains("`python3` that ended (signal: 31 (SIGSYS))"),
             is_listed,
             "{report}"
         );
