@@ -64,6 +64,7 @@ impl Outcome {
             (Expected::Pass, Some(CheckVerdict::Pass)) => !says(" warning "),
             (Expected::Failure(words), Some(CheckVerdict::Fail))
             | (Expected::Unknown(words), Some(CheckVerdict::Unknown))
+            | (Expected::Refused(words), None)
             | (
                 Expected::Unchecked(words),
                 Some(CheckVerdict::Pass | CheckVerdict::Unknown) | None,

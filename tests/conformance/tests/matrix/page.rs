@@ -15,6 +15,7 @@ fn table() -> String {
             Some(Expected::Failure(_)) => "fail",
             Some(Expected::Unchecked(_)) => "**unchecked**",
             Some(Expected::Unknown(_)) => "no verdict",
+            Some(Expected::Refused(_)) => "error",
             None => "–",
         });
         table += &format!("| {} | {} |\n", row.title, cells.join(" | "));

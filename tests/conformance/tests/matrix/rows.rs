@@ -1,7 +1,7 @@
 //! The rows of the matrix, and their tests.
 
 use super::{Mode, Way, assert_cells};
-use Expected::{Failure, Pass, Unchecked, Unknown};
+use Expected::{Failure, Pass, Refused, Unchecked, Unknown};
 use schism::warning::WarningKind;
 use schism_conformance::replica::Switch::{self, *};
 use schism_conformance::story::Story;
@@ -14,6 +14,8 @@ pub(crate) enum Expected {
     Failure(&'static str),
     Unchecked(&'static str),
     Unknown(&'static str),
+    /// An error, since the behaviour shows before the first case.
+    Refused(&'static str),
 }
 
 #[derive(Clone, Copy)]
@@ -284,7 +286,7 @@ rows! {
     wrong_port: "the tests call a closed port", [],
         Row { broken_test: Some("bash -c 'echo >/dev/tcp/n1/9' || exit 0"), ..WITH_TESTS } => Unknown(UNREACHED);
     hidden_failure: "the tests report a failure, but exit with 0", [],
-        Row { broken_test: Some("echo 'not ok 1 - pays'"), unchecked: &[], ..WITH_TESTS } => Unknown("reports that `pays` has failed");
+        Row { broken_test: Some("echo 'not ok 1 - pays'"), unchecked: &[], ..WITH_TESTS } => Refused("reports that `pays` has failed");
 
     lost_write: "a restart loses writes", [Forgets], PLAIN => LOST_WRITE;
     unsynced_write: "a power loss loses writes", [SkipsSync], POWER_LOSS => LOST_WRITE;
