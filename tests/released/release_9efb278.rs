@@ -1,7 +1,7 @@
 //! The programs, flags and files that release 9efb278 added.
 
 use super::command_line::run_table;
-use super::{stored, stored_texts};
+use super::stored_texts;
 use schism::schedule::Schedule;
 use schism_live::processes::System;
 use std::path::PathBuf;
@@ -70,9 +70,10 @@ fn target_files_are_read() {
 #[ignore = "needs python3"]
 #[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
 fn a_virtual_failure_of_a_target_file_is_replayed() -> Result<(), schism::Error> {
-    let saved =
-        schism_search::saved_failure::read(&stored("9efb278/saved/store.toml/2ffe8e2c.schedule"))?;
-    let check = System::read(stored("9efb278/programs/store.toml"), &[])?.simulate()?;
+    let saved = schism_search::saved_failure::read(&super::stored(
+        "9efb278/saved/store.toml/2ffe8e2c.schedule",
+    ))?;
+    let check = System::read(super::stored("9efb278/programs/store.toml"), &[])?.simulate()?;
     let (result, _) = check.subject.replay(&saved);
     assert!(matches!(result, schism::check::ReplayResult::SameFailure(_)), "{result:?}");
     Ok(())
