@@ -169,7 +169,7 @@ fn no_flag_hides_a_defect() {
 
 #[test]
 #[ignore = "needs cc"]
-fn no_key_hides_a_defect_in_a_second_role() {
+fn soak_no_key_hides_a_defect_in_a_second_role() {
     let schema: serde_json::Value = System::json_schema().parse().expect("it is JSON");
     let keys = &schema["definitions"]["roles"]["anyOf"][0]["additionalProperties"]["anyOf"][0]["properties"];
     let table: String = rows(KEYS).filter_map(|row| in_second_role(&row, keys)).collect();

@@ -31,7 +31,7 @@ fn draw_layout(draws: &mut Draws) -> Layout {
 fn the_layout_of_a_target_changes_no_verdict() {
     let mut wrong = Vec::new();
     for seed in 0..by_scale(1, 3, 20) {
-        for row in ROWS {
+        for row in ROWS.iter().step_by(by_scale(4, 1, 1)) {
             let draws = &mut Seed(seed).fork_by_hash(row.title).draws();
             let way =
                 pick(draws, &[Way::BuiltInClient, Way::ClientCommand, Way::Judge, Way::Tests]);

@@ -69,7 +69,7 @@ fn soak_a_search_finds_the_stale_read_of_etcd() {
 
 #[test]
 #[ignore = "needs etcd 3.4.23"]
-fn etcd_passes_a_short_search_and_fails_its_finding() {
+fn soak_etcd_passes_a_short_search_and_fails_its_finding() {
     assert_search_passes("etcd --cases=10");
     let schedule = format!("{SERVERS}/etcd-20418.schedule");
     assert_clause(&["replay", &schedule, "--target", "etcd"], Some("stale read"));
@@ -77,7 +77,7 @@ fn etcd_passes_a_short_search_and_fails_its_finding() {
 
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn postgres_loses_a_write_only_with_an_asynchronous_standby() {
+fn soak_postgres_loses_a_write_only_with_an_asynchronous_standby() {
     let saved =
         concat!(env!("CARGO_MANIFEST_DIR"), "/tests/command/systems/postgres_failover.schedule");
     assert_clause(&["replay", saved], Some(LOST_WRITE));
@@ -86,7 +86,7 @@ fn postgres_loses_a_write_only_with_an_asynchronous_standby() {
 
 #[test]
 #[ignore = "needs ZooKeeper and python3-kazoo"]
-fn zookeeper_passes_a_short_search_and_fails_its_findings() {
+fn soak_zookeeper_passes_a_short_search_and_fails_its_findings() {
     // Both findings need a crash.
     assert_search_passes("zookeeper --cases=3 --nemesis=partitions,pauses");
     for (name, clause, sign) in [

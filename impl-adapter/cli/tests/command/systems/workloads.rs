@@ -140,7 +140,7 @@ fn a_load_sends_the_operations_of_its_workload_in_the_simulator() {
 #[test]
 #[cfg(simulated_kernel)]
 #[ignore = "needs redis-server"]
-fn the_redis_client_follows_its_keys_while_their_slot_migrates() {
+fn soak_the_redis_client_follows_its_keys_while_their_slot_migrates() {
     const BOTH: &str = "txn append k1 1 append k2 2";
     for (workload, steps, code, expected) in [
         (
