@@ -153,11 +153,8 @@ pub(crate) fn hunt_past_failures(
                     reports[0]
                         .add_entry(ReportTopic::NotSaved, format!("the failing cases: {error}"));
                 }
-                close_account(
-                    &engine.subject,
-                    &mut tally,
-                    &saved.with_evidence(&statistics.failures),
-                );
+                let failures = saved.with_evidence(&statistics.failures);
+                close_account(&engine.subject, &mut tally, &failures);
                 return Ok((tally, statistics));
             }
         }
