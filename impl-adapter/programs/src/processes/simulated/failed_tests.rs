@@ -117,9 +117,16 @@ fn split_number(name: &str) -> (&str, u32) {
     split.unwrap_or((name, 1))
 }
 
+/// Whether a line is a plan or a numbered failure. A mere `not ok` can be a message, as in `not ok yet`.
+fn is_surely_tap(line: &str) -> bool {
+    let rest = ["1..", "not ok "].iter().find_map(|start| line.trim_start().strip_prefix(start));
+    rest.is_some_and(|rest| rest.starts_with(|it: char| it.is_ascii_digit()))
+}
+
 impl ExactResults {
     pub(super) fn read(output: &str) -> Result<ExactResults, Limit> {
         let reports = junit::read(output)?;
+        let is_report = !reports.failed.is_empty() || output.lines().any(is_surely_tap);
         let has_tap = output
             .lines()
             .any(|line| line.trim_start().trim_start_matches("not ").starts_with("ok"));
@@ -134,7 +141,7 @@ impl ExactResults {
             let (name, number) = split_number(test);
             passes.range((name, number)..=(name, u32::MAX)).next().is_none()
         });
-        let still_failing = still_failing.cloned();
+        let still_failing = still_failing.filter(|_| is_report).cloned();
         passed.retain(|name| !failed.contains(name));
         Ok(ExactResults { passed, failed, skipped, still_failing })
     }

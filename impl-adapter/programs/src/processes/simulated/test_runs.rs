@@ -261,10 +261,10 @@ impl TestRuns {
         list(skipped, true);
         match result {
             TestResult::Failed(..) => list(failed, false),
-            // The command has repeated these tests until they passed.
+            // The command has repeated these tests until they passed, or the lines only look like TAP.
             TestResult::Succeeded if !failed.is_empty() => {
                 let what = format!("the failed tests in the output of {command}");
-                let sentence = format!("{what}, since they passed when it repeated them");
+                let sentence = format!("{what}, since it exited with 0");
                 self.account.leave_out(Topic::Property, &what, sentence);
             }
             _ => {}
