@@ -129,6 +129,7 @@ def redis_scripts() -> None:
     others += ["redis.call('del', 'b')\nreturn redis.call('incr', 'c')", "return redis.call('publish', 'p', 1)"]
     others += ["redis.call('xgroup', 'destroy', 's', 'g')\nreturn redis.call('incr', 'c')"]
     others += ["if false then redis.call('set', 'a', 1) end\nreturn redis.call('pub' .. 'lish', 'p', 1)"]
+    others += ["local r = redis.call\nif false then r('set', 'a', 1) end\nreturn r('pub' .. 'lish', 'p', 1)"]
     # Another connection loads these.
     loaded = ["return redis.call('set', 'b', 3)", "return redis.call('unlink', 'b')", "return redis.call('pfcount', 'h')"]
     requests = [

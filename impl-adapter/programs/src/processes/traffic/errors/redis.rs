@@ -8,11 +8,13 @@
 use super::super::request::Refusals;
 use super::{Answer, ErrorPlan, Form, RedisRequest, Replacement, Request, Rewriter, Rewritten};
 use bytes::Bytes;
+use regex::Regex;
 use resp_rs::ParseError;
 use resp_rs::resp3::{Frame, parse_frame};
 use schism_core::fault::ServerError::{self, Loading, OutOfMemory, ReadOnly};
 use schism_recording::traffic::ReplyFault;
 use std::collections::VecDeque;
+use std::sync::LazyLock;
 
 const UNKNOWN_COMMAND: &str = "refused-by-schism";
 const QUOTES: [char; 2] = ['\'', '"'];
@@ -56,6 +58,20 @@ fn contains(list: &str, command: &str) -> bool {
     list.split(' ').any(|it| it.eq_ignore_ascii_case(command))
 }
 
+/// Whether each mention of the table `redis` is a call, a member that runs no command, or an alias that ends in `call`.
+fn shows_all_calls(source: &str) -> bool {
+    static USE: LazyLock<Regex> = LazyLock::new(|| {
+        let alias =
+            r"(?<alias>call\s*=\s*)?\b(?:redis|server)\b(?:\s*\.\s*(?<member>\w+)(?<call>\s*\()?)?";
+        Regex::new(&format!(r"(?m)^\s*--.*$|{alias}")).expect("it is valid")
+    });
+    USE.captures_iter(source).all(|found| match found.name("member").map(|it| it.as_str()) {
+        Some("call" | "pcall") => found.name("call").or(found.name("alias")).is_some(),
+        Some(_) => true,
+        None => found[0].trim_start().starts_with("--"),
+    })
+}
+
 /// Redis decides by the flags of a script, or else by its first write. The source does not show which write that is, so
 /// each of them must have the same effect.
 pub(in crate::processes::traffic) fn refusals_of_script(source: &[u8]) -> Refusals {
@@ -72,10 +88,8 @@ pub(in crate::processes::traffic) fn refusals_of_script(source: &[u8]) -> Refusa
             call.trim_start_matches(is_blank).strip_prefix(QUOTES)?.split_once(QUOTES)?;
         rest.trim_start().starts_with([',', ')']).then_some(command)
     });
-    let Some(commands) = Option::<Vec<&str>>::from_iter(literals) else {
-        return Refusals::default();
-    };
-    // A call under another name still has its command in quotes.
+    let commands = Option::<Vec<&str>>::from_iter(literals).filter(|_| shows_all_calls(&source));
+    let Some(commands) = commands else { return Refusals::default() };
     let names = |list: &str| source.split(QUOTES).any(|literal| contains(list, literal));
     let is_known =
         |command| [GROWING, NEEDING_DATA, NEUTRAL].iter().any(|it| contains(it, command));
