@@ -68,7 +68,7 @@ pub struct Crash {
     pub last_output: String,
 }
 
-/// The name of a signal that shows a crash. `None` for all other signals.
+/// The name of a signal that shows a crash: one of glibc's "program error signals". `None` for all other signals.
 #[must_use]
 pub const fn crash_signal_name(signal: i32) -> Option<&'static str> {
     match signal {
@@ -79,6 +79,7 @@ pub const fn crash_signal_name(signal: i32) -> Option<&'static str> {
         7 => Some("SIGBUS"),
         8 => Some("SIGFPE"),
         11 => Some("SIGSEGV"),
+        31 => Some("SIGSYS"),
         _ => None,
     }
 }

@@ -127,7 +127,7 @@ impl Defect {
         let (clause, rule) = match self.kind {
             DefectKind::Crash(_) => (
                 CRASH,
-                "no process of a node dies of SIGSEGV, SIGBUS, SIGILL, SIGTRAP, SIGFPE or SIGABRT",
+                "no process of a node dies of SIGSEGV, SIGBUS, SIGILL, SIGTRAP, SIGSYS, SIGFPE or SIGABRT",
             ),
             DefectKind::Sanitizer => {
                 (SANITIZER_REPORT, "no sanitizer or race detector finds an error in a node")

@@ -177,8 +177,11 @@ fn shards_of_different_builds_form_no_search() {
 fn a_child_that_dies_of_a_trap_has_crashed() {
     let keys = "nodes = 1\nstart = 'sh {here}/node.sh'\ntests = 'tests'";
     let target = Target::new(keys, &[("tests/finally_wait", "sleep 2")]);
-    target.write("node.sh", "sh -c 'sleep 1; kill -TRAP $$; :' &\nexec sleep 9999");
-    target.replay("nodes 1 quiet", 1, "had a SIGTRAP");
+    for signal in ["TRAP", "SYS"] {
+        target
+            .write("node.sh", &format!("sh -c 'sleep 1; kill -{signal} $$; :' &\nexec sleep 9999"));
+        target.replay("nodes 1 quiet", 1, &format!("had a SIG{signal}"));
+    }
 }
 
 #[test]
@@ -187,16 +190,16 @@ fn a_silent_child_is_listed_unless_it_is_expected() {
     let child = "import os, signal, time
 time.sleep(1)
 if not os.fork():
-    signal.raise_signal(signal.SIGSYS)
+    signal.raise_signal(signal.SIGXCPU)
 time.sleep(9999)";
-    for (key, is_listed) in [("", true), ("expected-exits = 'python3 SIGSYS'", false)] {
+    for (key, is_listed) in [("", true), ("expected-exits = 'python3 SIGXCPU'", false)] {
         let keys =
             format!("nodes = 1\nstart = 'python3 -S {{here}}/node.py'\ntests = 'tests'\n{key}");
         let target = Target::new(&keys, &[("tests/finally_wait", "sleep 2")]);
         target.write("node.py", child);
         let report = target.replay("nodes 1 quiet", 0, "pass");
         assert_eq!(
-            report.contains("`python3` that ended (signal: 31 (SIGSYS))"),
+            report.contains("`python3` that ended (signal: 24 (SIGXCPU))"),
             is_listed,
             "{report}"
         );
