@@ -271,6 +271,8 @@ fn a_failed_test_of_a_successful_command_prevents_a_pass_unless_it_is_repeated()
         ("not ok 1 - pays\nok 2 - ships".to_owned(), 3, HIDDEN),
         ("ok 1 - pays\nnot ok 2 - pays".to_owned(), 3, HIDDEN),
         ("not ok 1 - pays\nnot ok 1 - pays\nok 1 - pays".to_owned(), 0, REPEATED),
+        ("not ok 1 - pays\nok 2 - pays".to_owned(), 3, HIDDEN),
+        ("1 failed, 2 passed in 0.10s".to_owned(), 3, "exited with 0, but printed `1 failed"),
         ("not ok yet, retrying".to_owned(), 0, "passed"),
         (xml("<failure/>"), 3, HIDDEN),
         (xml("<failure/>") + &xml(""), 0, REPEATED),

@@ -6,11 +6,13 @@
 mod console;
 mod junit;
 mod limits;
+mod retries;
 mod tap;
 #[cfg(test)]
 mod tests;
 mod xml_extent;
 
+use schism_core::quote::shorten;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) use limits::{Limit, OutputEnd};
@@ -18,21 +20,27 @@ pub(super) use limits::{Limit, OutputEnd};
 /// Follows the name of a suite in the full name of a test.
 const SEPARATOR: &str = " > ";
 
+const QUOTE_MAX: usize = 200;
+
 /// Counts as one more failed test, so that a mark for one test does not hide another with the same name.
 const NAMESAKES: &str = "(several tests with one name; to tell them apart, print JUnit XML, as `gotestsum --junitfile` \
                          and nextest's `junit.path` write it)";
 
 /// A test, as one format reports it.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 struct NamedTest {
     /// The names of its suites, from the outermost, each followed by the [`SEPARATOR`].
     suites: String,
     name: String,
+    /// Such as ` #2`, from [`number_namesakes`].
+    suffix: String,
+    /// Counts the runs of the test runner in the output. Only a later run can repeat the test.
+    run: usize,
 }
 
 impl NamedTest {
     fn new(name: &str) -> NamedTest {
-        NamedTest { suites: String::new(), name: name.trim().to_owned() }
+        NamedTest { name: name.trim().to_owned(), ..NamedTest::default() }
     }
 
     fn add_outer_suite(&mut self, name: &str) {
@@ -40,12 +48,13 @@ impl NamedTest {
     }
 
     fn full_name(&self) -> String {
-        [&*self.suites, &self.name].concat()
+        [&*self.suites, &self.name, &self.suffix].concat()
     }
 
     /// The words of its name, forwards and backwards, each followed by a space.
     fn words(&self) -> [String; 2] {
-        let words = self.name.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+        let name = [&*self.name, &self.suffix].concat();
+        let words = name.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
         let words = words.filter(|word| !word.is_empty());
         [
             words.clone().flat_map(|word| [word, " "]).collect(),
@@ -61,7 +70,7 @@ fn number_namesakes<'a>(tests: impl Iterator<Item = &'a mut NamedTest>) {
         let count = counts.entry(test.full_name()).or_default();
         *count += 1;
         if *count > 1 {
-            test.name += &format!(" #{count}");
+            test.suffix = format!(" #{count}");
         }
     }
 }
@@ -106,15 +115,8 @@ pub(super) struct ExactResults {
     pub passed: BTreeSet<String>,
     pub failed: BTreeSet<String>,
     pub skipped: BTreeSet<String>,
-    /// A failed test that has not passed when it was repeated.
-    pub still_failing: Option<String>,
-}
-
-/// The name of a test without the number that [`number_namesakes`] gives it, and that number.
-fn split_number(name: &str) -> (&str, u32) {
-    let split =
-        name.rsplit_once(" #").and_then(|(name, number)| Some((name, number.parse().ok()?)));
-    split.unwrap_or((name, 1))
+    /// Says what contradicts an exit with 0, such as ``reports that `pays` has failed``.
+    pub hidden_failure: Option<String>,
 }
 
 /// Whether a line is a plan or a numbered failure. A mere `not ok` can be a message, as in `not ok yet`.
@@ -132,18 +134,20 @@ impl ExactResults {
             .any(|line| line.trim_start().trim_start_matches("not ").starts_with("ok"));
         let [passed, failed, skipped] =
             if has_tap { tap::read(&reports.rest)? } else { Default::default() };
+        let still_failing = retries::find_still_failing(&reports.passed, &reports.failed)
+            .or_else(|| retries::find_still_failing(&passed, &failed).filter(|_| is_report));
         let [mut passed, mut failed, skipped]: [BTreeSet<String>; 3] =
             [(reports.passed, passed), (reports.failed, failed), (reports.skipped, skipped)]
                 .map(|(xml, tap)| xml.iter().chain(&tap).map(NamedTest::full_name).collect());
         failed.remove(tap::UNFINISHED);
-        let passes = BTreeSet::from_iter(passed.iter().map(|name| split_number(name)));
-        let still_failing = failed.iter().find(|test| {
-            let (name, number) = split_number(test);
-            passes.range((name, number)..=(name, u32::MAX)).next().is_none()
-        });
-        let still_failing = still_failing.filter(|_| is_report).cloned();
+        // The exact formats know better whether the failures were repeated.
+        let tally =
+            console::find_failed_tally(&reports.rest).filter(|_| failed.is_empty() || !is_report);
+        let hidden_failure = still_failing
+            .map(|test| format!("reports that `{}` has failed", shorten(&test, QUOTE_MAX)))
+            .or_else(|| Some(format!("printed `{}`", shorten(tally?, QUOTE_MAX))));
         passed.retain(|name| !failed.contains(name));
-        Ok(ExactResults { passed, failed, skipped, still_failing })
+        Ok(ExactResults { passed, failed, skipped, hidden_failure })
     }
 }
 

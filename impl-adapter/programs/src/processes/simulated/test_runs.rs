@@ -215,11 +215,9 @@ impl TestRuns {
             Ok((result_of(name, (ending, is_killed), &printed, at)?, exact))
         });
         let result = match read {
-            Ok((TestResult::Succeeded, ExactResults { still_failing: Some(test), .. })) => {
+            Ok((TestResult::Succeeded, ExactResults { hidden_failure: Some(failure), .. })) => {
                 TestResult::Unusable(format!(
-                    "the test {name} exited with 0, but reports that `{}` has failed; let it exit with the status of \
-                     its test runner",
-                    shorten(&test, MESSAGE_MAX)
+                    "the test {name} exited with 0, but {failure}; let it exit with the status of its test runner"
                 ))
             }
             Ok((result, exact)) => {

@@ -37,6 +37,33 @@ const DETAILS: [&str; 2] = [
     r"^test (.+) \.\.\. FAILED",
 ];
 
+/// The lines with which test runners sum up a run with failures, with their indentation. Unlike the lines above, they
+/// do not occur in logs.
+const TALLIES: [&str; 11] = [
+    // pytest and unittest
+    r"^(?:=+ )?(?:[0-9]+ \w+, )*[0-9]+ (?:failed|errors?)(?:, [0-9]+ [\w ]+)* in [0-9]+\.[0-9]{2}s(?: \([0-9:]+\))?(?: =+)?$",
+    r"^FAILED \((?:failures|errors)=[0-9]+.*\)$",
+    // Cargo, nextest and Go
+    r"^test result: FAILED\. [0-9]+ passed;",
+    r"^error: test run failed$",
+    r"^FAIL\s+\S+\s+(?:[0-9]+\.[0-9]{3}s|\[\w+ failed\])$",
+    // JUnit 4, the console of JUnit 5, Maven and Gradle
+    r"^(?:\[ERROR\] )?Tests run: [0-9]+, +Failures: (?:[1-9][0-9]*|0, Errors: [1-9][0-9]*)(?:, \w+: [0-9]+)*$",
+    r"^\[ +[1-9][0-9]* tests failed +\]$|^> There were failing tests\.",
+    // Jest, Vitest and Node
+    r"^(?:Tests: +| +Tests  )[0-9]+ failed\b",
+    r"^ℹ fail [1-9][0-9]*$",
+    // RSpec and GoogleTest
+    r"^[0-9]+ examples?, [1-9][0-9]* failures?\b",
+    r"^\[  FAILED  \] [0-9]+ tests?, listed below:$",
+];
+
+/// The first line that sums up a run with failures.
+pub(super) fn find_failed_tally(output: &str) -> Option<&str> {
+    static TALLY: LazyLock<Regex> = LazyLock::new(|| pattern(&TALLIES.join("|")));
+    output.lines().find(|line| TALLY.is_match(line)).map(str::trim)
+}
+
 fn pattern(text: &str) -> Regex {
     Regex::new(text).expect("it is valid")
 }

@@ -41,7 +41,11 @@ pub(super) fn read(mut output: &str) -> Result<Reports, Limit> {
         let tests = cases.iter().map(|case| name_of(*case, &mut sizes));
         let mut tests = tests.collect::<Result<Vec<NamedTest>, Limit>>()?;
         number_namesakes(tests.iter_mut());
-        for (case, test) in cases.into_iter().zip(tests) {
+        // The names of Go's tests are unique, and gotestsum adds its retries to the same report.
+        let is_go = document.descendants().any(|node| node.attribute("name") == Some("go.version"));
+        let first_run = reports.passed.len() + reports.failed.len() + reports.skipped.len();
+        for (position, (case, mut test)) in cases.into_iter().zip(tests).enumerate() {
+            test.run = first_run + if is_go { position } else { 0 };
             let Some(problem) = problem_of(case) else {
                 // CTest and GoogleTest say in an attribute that a test is disabled.
                 let is_skipped = case.children().any(|child| child.has_tag_name("skipped"))

@@ -59,6 +59,23 @@ impl<'a> Headings<'a> {
     }
 }
 
+/// Counts the streams in an output. Each numbers its points from the start.
+#[derive(Default)]
+struct Runs {
+    count: usize,
+    last_number: u64,
+}
+
+impl Runs {
+    /// Takes the number of an outermost point, and returns the current stream.
+    fn read(&mut self, number: Option<&str>) -> usize {
+        if let Some(number) = number.and_then(|it| it.parse().ok()) {
+            self.count += usize::from(number <= std::mem::replace(&mut self.last_number, number));
+        }
+        self.count
+    }
+}
+
 /// The tests that have passed, those that have failed, and those with a directive.
 pub(super) fn read(output: &str) -> Result<[Vec<NamedTest>; 3], Limit> {
     static POINT: LazyLock<Regex> =
@@ -66,7 +83,7 @@ pub(super) fn read(output: &str) -> Result<[Vec<NamedTest>; 3], Limit> {
     static PLAN: LazyLock<Regex> = LazyLock::new(|| pattern(r"^1\.\.([0-9]+)(?: +#.*)?$"));
     let (mut tests, mut sizes) = (Vec::<Point<'_>>::new(), NameSizes::default());
     let (mut planned, mut ended, mut has_bailed_out) = (0_u64, 0, false);
-    let mut headings = Headings::default();
+    let (mut headings, mut runs) = (Headings::default(), Runs::default());
     for (depth, line) in without_diagnostics(output) {
         if depth == 0 {
             headings.read(line);
@@ -77,6 +94,7 @@ pub(super) fn read(output: &str) -> Result<[Vec<NamedTest>; 3], Limit> {
         }
         let Some(point) = POINT.captures(line) else { continue };
         ended += u64::from(depth == 0);
+        let run = runs.read(point.get(2).filter(|_| depth == 0).map(|it| it.as_str()));
         let (mut name, is_excused) = description(point.get(3).map_or("", |it| it.as_str()));
         if name.is_empty() {
             name = format!("test {}", point.get(2).map_or("without a name", |it| it.as_str()));
@@ -94,10 +112,12 @@ pub(super) fn read(output: &str) -> Result<[Vec<NamedTest>; 3], Limit> {
                 return Err(Limit::Depth);
             }
             subtest.test.add_outer_suite(&name);
+            subtest.test.run = run;
         }
         if !tests[first..].iter().any(|subtest| subtest.has_failed) {
             sizes.add(&name)?;
-            let (has_failed, test) = (point.get(1).is_some() && !is_excused, NamedTest::new(&name));
+            let has_failed = point.get(1).is_some() && !is_excused;
+            let test = NamedTest { run, ..NamedTest::new(&name) };
             tests.push(Point {
                 indentation: depth,
                 depth: 1,

@@ -45,6 +45,59 @@ fn each_runner_names_only_its_failed_tests() {
 }
 
 #[test]
+fn a_tally_with_failures_contradicts_an_exit_with_0() {
+    let is_hidden =
+        |output| super::ExactResults::read(output).expect("it is small").hidden_failure.is_some();
+    for output in [
+        "====== 1 failed, 2 passed, 1 warning in 0.12s ======",
+        "2 passed, 1 error in 61.20s (0:01:01)",
+        "FAILED (failures=1, skipped=2)",
+        "test result: FAILED. 1 passed; 1 failed; 0 ignored",
+        "error: test run failed",
+        "ok\nFAIL\tbank\t0.012s",
+        "Tests run: 2,  Failures: 1",
+        "[ERROR] Tests run: 3, Failures: 0, Errors: 1, Skipped: 0",
+        "[         1 tests failed          ]",
+        "> There were failing tests. See the report at: file:///a",
+        "Tests:       1 failed, 1 passed, 2 total",
+        "      Tests  1 failed | 1 passed (2)",
+        "ℹ fail 1",
+        "2 examples, 1 failure",
+        "[  FAILED  ] 1 test, listed below:",
+    ] {
+        assert!(is_hidden(output), "{output}");
+    }
+    for output in [
+        "FAILED connect\n● redis.service\n3 failed in 2s",
+        "====== 2 passed, 1 xfailed, 1 rerun in 0.12s ======",
+        "    test result: FAILED. 0 passed; 1 failed; 0 ignored\n TRY 2 PASS [ 0.1s] a b",
+        "[WARNING] Tests run: 3, Failures: 0, Errors: 0, Skipped: 0, Flakes: 1",
+        "[         0 tests failed          ]\nℹ fail 0\n2 examples, 0 failures",
+        "not ok 1 - a\n1 failed in 0.10s\nok 1 - a",
+    ] {
+        assert!(!is_hidden(output), "{output}");
+    }
+}
+
+#[test]
+fn only_a_later_run_repeats_a_test() {
+    let is_hidden = |output: &str| {
+        super::ExactResults::read(output).expect("it is small").hidden_failure.is_some()
+    };
+    let (failed, passed) = ("<testcase name='a'><failure/></testcase>", "<testcase name='a'/>");
+    let report = |cases: &[&str]| format!("<testsuite>{}</testsuite>", cases.concat());
+    let of_go = "<properties><property name='go.version' value='1'/></properties>";
+    assert!(is_hidden(&report(&[failed, passed])));
+    assert!(is_hidden(&(report(&[passed]) + &report(&[failed]))));
+    assert!(is_hidden(&(report(&[failed, failed]) + &report(&[passed]))));
+    assert!(!is_hidden(&(report(&[failed, passed]) + &report(&[passed]))));
+    assert!(!is_hidden(&report(&[of_go, failed, failed, passed])));
+    assert!(is_hidden("not ok 1 - a\nok 2 - a"));
+    assert!(is_hidden("not ok 1 - bug #1\nok 1 - bug #2"));
+    assert!(!is_hidden("ok 1 - b\n  not ok 1 - a\nnot ok 2 - s\n  ok 1 - a\nok 1 - s"));
+}
+
+#[test]
 fn go_and_rust_name_each_test_once() {
     assert_names(&[
         (
