@@ -58,7 +58,7 @@ pub(crate) struct History {
     #[arg(long, verbatim_doc_comment)]
     pub line_order: bool,
     /// In Jepsen's files, a read of nil found nothing;
-    /// by default it is not checked, as in Knossos
+    /// by default it can prevent a pass, but never fails
     #[arg(long, verbatim_doc_comment)]
     pub check_nil_reads: bool,
     /// If a history is linearizable, print an order of its

@@ -49,9 +49,33 @@ pub(super) fn check_file(
     };
     // A table has the verdicts of other checkers, which ask for no evidence.
     if file.expected.is_none() && result.contents.facts.is_none() {
+        if result.holds() == Some(true) && result.contents.ignored_reads > 0 {
+            result = with_nil_reads(file, result, bar);
+        }
         result.require_evidence(file.invariants.total.is_some());
     }
     HistoryResult { file: file.name(), seconds: clock.elapsed().as_secs_f64(), ..result }
+}
+
+/// A read of nil has an unknown result or has found nothing, as after a lost write. A pass must hold either way.
+fn with_nil_reads(
+    file: &HistoryFile,
+    mut passed: HistoryResult,
+    bar: Option<&ProgressBar>,
+) -> HistoryResult {
+    let mut strict = HistoryFile { write: None, svg: None, ..file.clone() };
+    strict.read.reader.checks_nil_reads = true;
+    let can_reread = !file.is_stdin() && file.path.is_file();
+    let checked = can_reread.then(|| check_source(&strict, strict.open(bar)?, bar));
+    let why = match checked.and_then(Result::ok) {
+        Some(checked) if checked.holds() == Some(true) => return checked,
+        Some(checked) if checked.holds() == Some(false) => {
+            "only if the reads of nil have unknown results"
+        }
+        _ => "the reads of nil may hide one",
+    };
+    passed.withhold_pass(why);
+    passed
 }
 
 /// Chooses the check that fits a file, and runs it.

@@ -109,21 +109,6 @@ impl FileContents {
     fn describe_size(&self) -> String {
         self.facts.map_or(format_count(self.operations, "operation"), |it| format_count(it, "fact"))
     }
-
-    /// Says that few operations succeeded, if so. Reads of nil succeeded, but may say nothing.
-    fn few_successes(&self) -> Option<String> {
-        let mut evidence = self.evidence;
-        let unchecked = self.ignored_reads.min(evidence.reads - evidence.answered_reads);
-        let few = evidence.shortfall()?;
-        evidence.answered_reads += unchecked;
-        Some(match (unchecked, self.answered_reads) {
-            (0, _) => few,
-            (_, 0) => "no read was checked".to_owned(),
-            (_, checked) => evidence.shortfall().unwrap_or_else(|| {
-                format!("only {checked} of {} reads were checked", evidence.reads)
-            }),
-        })
-    }
 }
 
 /// Why a history breaks its guarantee, or has no verdict.
@@ -199,15 +184,9 @@ impl HistoryResult {
         // A bank's first balances are unknown, so any of its reads looks like the effect of a write.
         let has_seen_write = self.contents.coverage.has_seen_write
             && (self.contents.acknowledged_writes > 0 || self.workload != Some("bank"));
-        let few = self.contents.few_successes();
+        let few = self.contents.evidence.shortfall();
         let shortfall = few.clone().filter(|_| !has_seen_write).or_else(|| {
             match self.contents.answered_reads {
-                0 if self.contents.ignored_reads > 0
-                    && self.contents.evidence.reads > 0
-                    && !has_seen_write =>
-                {
-                    Some("no read was checked".to_owned())
-                }
                 0 if self.contents.evidence.saw_no_state() => {
                     Some("no read was answered".to_owned())
                 }
@@ -224,10 +203,7 @@ impl HistoryResult {
             }
         });
         if let Some(shortfall) = shortfall {
-            self.reason.why = Some(format!("No violation was found, but {shortfall}."));
-            (self.verdict, self.strongest_levels, self.witness) =
-                (HistoryVerdict::Unknown, None, None);
-            return;
+            return self.withhold_pass(&shortfall);
         }
         self.contents
             .notes
@@ -236,6 +212,11 @@ impl HistoryResult {
         let unchecked =
             self.contents.coverage.unchecked.iter().filter(|_| self.workload != Some("queue"));
         self.contents.notes.extend(unchecked.map(|writes| format!("Not checked: {writes}.")));
+    }
+
+    pub(super) fn withhold_pass(&mut self, shortfall: &str) {
+        self.reason.why = Some(format!("No violation was found, but {shortfall}."));
+        (self.verdict, self.strongest_levels, self.witness) = (HistoryVerdict::Unknown, None, None);
     }
 
     /// Sentences about what the verdict rests on.

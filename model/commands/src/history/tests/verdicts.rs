@@ -57,6 +57,22 @@ fn unusual_files_get_the_right_verdict_or_an_error_with_the_cause() {
 }
 
 #[test]
+fn a_pass_holds_for_both_meanings_of_nil() {
+    let directory = tempfile::tempdir().expect("it is writable");
+    let path = directory.path().join("history.edn");
+    for (operations, code, text) in [
+        ("read nil; write 1; read 1", 0, "2 reads answered"),
+        ("write 1; read 1; read nil", 3, "only if the reads of nil have unknown results"),
+        ("write 1; read nil; write 2; read 1", 1, "stale read"),
+    ] {
+        std::fs::write(&path, edn(operations)).expect("it is writable");
+        let (found, out) = run(&[&path.display().to_string()]);
+        assert!(found == code && unwrapped(&out).contains(text), "{operations}\n{found}: {out}");
+    }
+    assert_verdicts("write 1; read 1; read nil | | 3 | the reads of nil may hide one");
+}
+
+#[test]
 fn workloads_are_recognised_and_checked() {
     assert_verdicts(
         "
