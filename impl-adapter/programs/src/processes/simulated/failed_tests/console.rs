@@ -41,7 +41,11 @@ const DETAILS: [&str; 2] = [
 /// do not occur in logs.
 const TALLIES: [&str; 11] = [
     // pytest and unittest
-    r"^(?:=+ )?(?:[0-9]+ \w+, )*[0-9]+ (?:failed|errors?)(?:, [0-9]+ [\w ]+)* in [0-9]+\.[0-9]{2}s(?: \([0-9:]+\))?(?: =+)?$",
+    concat!(
+        r"^(?:=+ )?(?:[0-9]+ (?:passed|skipped|deselected|xfailed|xpassed|warnings?), )*[0-9]+ (?:failed|errors?)",
+        r"(?:, [0-9]+ (?:passed|skipped|deselected|xfailed|xpassed|warnings?|errors?|rerun|subtests \w+))*",
+        r" in [0-9]+\.[0-9]{2}s(?: \([0-9:]+\))?(?: =+)?$"
+    ),
     r"^FAILED \((?:failures|errors)=[0-9]+.*\)$",
     // Cargo, nextest and Go
     r"^test result: FAILED\. [0-9]+ passed;",

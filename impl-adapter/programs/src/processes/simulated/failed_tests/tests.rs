@@ -68,7 +68,7 @@ fn a_tally_with_failures_contradicts_an_exit_with_0() {
         assert!(is_hidden(output), "{output}");
     }
     for output in [
-        "FAILED connect\n● redis.service\n3 failed in 2s",
+        "FAILED connect\n● redis.service\n3 failed in 2s\n2 failed, 5 succeeded in 1.25s\n5 sent, 2 failed in 1.25s",
         "====== 2 passed, 1 xfailed, 1 rerun in 0.12s ======",
         "    test result: FAILED. 0 passed; 1 failed; 0 ignored\n TRY 2 PASS [ 0.1s] a b",
         "[WARNING] Tests run: 3, Failures: 0, Errors: 0, Skipped: 0, Flakes: 1",
