@@ -1,4 +1,4 @@
-//! Tells a test that has passed when it was repeated from another test with the same name.
+//! Decides whether a failed test has passed on a retry. Another test with the same name is no retry.
 
 use super::NamedTest;
 use super::tap::UNFINISHED;
