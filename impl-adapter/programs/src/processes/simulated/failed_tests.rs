@@ -7,6 +7,7 @@ mod console;
 mod junit;
 mod limits;
 mod retries;
+mod tallies;
 mod tap;
 #[cfg(test)]
 mod tests;
@@ -141,9 +142,10 @@ impl ExactResults {
                 .map(|(xml, tap)| xml.iter().chain(&tap).map(NamedTest::full_name).collect());
         failed.remove(tap::UNFINISHED);
         // The exact formats know better whether the failures were repeated.
-        let tally =
-            console::find_failed_tally(&reports.rest).filter(|_| failed.is_empty() || !is_report);
+        let for_people = if failed.is_empty() || !is_report { &*reports.rest } else { "" };
+        let tally = tallies::find_failed(for_people);
         let hidden_failure = still_failing
+            .or_else(|| console::read(for_people).find_sure_failure())
             .map(|test| format!("reports that `{}` has failed", shorten(&test, QUOTE_MAX)))
             .or_else(|| Some(format!("printed `{}`", shorten(tally?, QUOTE_MAX))));
         passed.retain(|name| !failed.contains(name));

@@ -37,37 +37,6 @@ const DETAILS: [&str; 2] = [
     r"^test (.+) \.\.\. FAILED",
 ];
 
-/// The lines with which test runners sum up a run with failures, with their indentation. Unlike the lines above, they
-/// do not occur in logs.
-const TALLIES: [&str; 11] = [
-    // pytest and unittest
-    concat!(
-        r"^(?:=+ )?(?:[0-9]+ (?:passed|skipped|deselected|xfailed|xpassed|warnings?), )*[0-9]+ (?:failed|errors?)",
-        r"(?:, [0-9]+ (?:passed|skipped|deselected|xfailed|xpassed|warnings?|errors?|rerun|subtests \w+))*",
-        r" in [0-9]+\.[0-9]{2}s(?: \([0-9:]+\))?(?: =+)?$"
-    ),
-    r"^FAILED \((?:failures|errors)=[0-9]+.*\)$",
-    // Cargo, nextest and Go
-    r"^test result: FAILED\. [0-9]+ passed;",
-    r"^error: test run failed$",
-    r"^FAIL\s+\S+\s+(?:[0-9]+\.[0-9]{3}s|\[\w+ failed\])$",
-    // JUnit 4, the console of JUnit 5, Maven and Gradle
-    r"^(?:\[ERROR\] )?Tests run: [0-9]+, +Failures: (?:[1-9][0-9]*|0, Errors: [1-9][0-9]*)(?:, \w+: [0-9]+)*$",
-    r"^\[ +[1-9][0-9]* tests failed +\]$|^> There were failing tests\.",
-    // Jest, Vitest and Node
-    r"^(?:Tests: +| +Tests  )[0-9]+ failed\b",
-    r"^ℹ fail [1-9][0-9]*$",
-    // RSpec and GoogleTest
-    r"^[0-9]+ examples?, [1-9][0-9]* failures?\b",
-    r"^\[  FAILED  \] [0-9]+ tests?, listed below:$",
-];
-
-/// The first line that sums up a run with failures.
-pub(super) fn find_failed_tally(output: &str) -> Option<&str> {
-    static TALLY: LazyLock<Regex> = LazyLock::new(|| pattern(&TALLIES.join("|")));
-    output.lines().find(|line| TALLY.is_match(line)).map(str::trim)
-}
-
 fn pattern(text: &str) -> Regex {
     Regex::new(text).expect("it is valid")
 }
@@ -91,6 +60,12 @@ pub(super) struct Console {
 impl Console {
     pub(super) const fn has_failures(&self) -> bool {
         !self.summaries.is_empty() || !self.details.is_empty()
+    }
+
+    /// A failure whose name shows that it is a test's. A log can have a line such as `FAILED connect`.
+    pub(super) fn find_sure_failure(&self) -> Option<String> {
+        static TEST: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?:^|[^A-Za-z])test|Test"));
+        self.summaries.iter().map(NamedTest::full_name).find(|name| TEST.is_match(name))
     }
 }
 

@@ -61,9 +61,22 @@ fn a_tally_with_failures_contradicts_an_exit_with_0() {
         "> There were failing tests. See the report at: file:///a",
         "Tests:       1 failed, 1 passed, 2 total",
         "      Tests  1 failed | 1 passed (2)",
-        "ℹ fail 1",
+        "ℹ tests 2\nℹ suites 0\nℹ pass 1\nℹ fail 1",
         "2 examples, 1 failure",
         "[  FAILED  ] 1 test, listed below:",
+        "  2 passing (5ms)\n  1 pending\n  1 failing",
+        "  1 failing",
+        " 1 pass\n 1 fail",
+        "Failed!  - Failed:     1, Passed:     2, Skipped:     0, Total:     3, Duration: 5 ms - a.dll",
+        "Tests: 3, Assertions: 3, Failures: 1.",
+        "3 runs, 3 assertions, 0 failures, 1 errors, 0 skips",
+        "50% tests passed, 1 tests failed out of 2",
+        "test cases: 2 | 1 passed | 1 failed",
+        "Executed 2 tests, with 1 failure (0 unexpected) in 0.1 seconds",
+        "2 scenarios (1 failed, 1 passed)",
+        "3 tests completed, 1 failed",
+        "--- FAIL: TestPays (0.00s)",
+        "FAILED t/a.py::test_pays - assert 1",
     ] {
         assert!(is_hidden(output), "{output}");
     }
@@ -74,6 +87,10 @@ fn a_tally_with_failures_contradicts_an_exit_with_0() {
         "[WARNING] Tests run: 3, Failures: 0, Errors: 0, Skipped: 0, Flakes: 1",
         "[         0 tests failed          ]\nℹ fail 0\n2 examples, 0 failures",
         "not ok 1 - a\n1 failed in 0.10s\nok 1 - a",
+        "0 failed 3 passed\nPassed: 3 Failed: 0\ntests 3 passed 3 failed 0",
+        "5 passed, 2 failed requests\n1 failing node\nFAILED latest",
+        "3 passed\n\n2 errors\nnode 2 failed",
+        "test 3 passed\nn2 failed\nerror 503: unavailable",
     ] {
         assert!(!is_hidden(output), "{output}");
     }
