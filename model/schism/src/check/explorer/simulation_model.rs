@@ -403,6 +403,9 @@ fn first_failing(last: usize, fails_at: impl Fn(usize) -> bool) -> Option<usize>
 const TURNS_MAX: usize = 100_000;
 /// Number of events before a failure that are followed one by one.
 const EVENTS_BEFORE_FAILURE: usize = 8;
+/// Number of steps before a failure that are followed one by one. For each state on the way, the
+/// page runs every move from the start, so a stop at each step would take quadratic time.
+const STEPS_BEFORE_FAILURE: usize = 10;
 
 /// A recorded run, up to its quiesce phase.
 pub(crate) struct RecordedRun<Op> {
@@ -479,6 +482,14 @@ impl<O: Clone + Display> RecordedRun<O> {
         (slow_from, end)
     }
 
+    /// The turn of the first of the last steps before the failure, if there are earlier steps.
+    fn last_steps_start(&self) -> Option<usize> {
+        let turns = self.turns[..self.slow_section().1].iter().enumerate().rev();
+        let mut steps = turns.filter(|(_, turn)| matches!(turn, LoopIteration::Step(..)));
+        let (start, _) = steps.nth(STEPS_BEFORE_FAILURE - 1)?;
+        steps.next().map(|_| start)
+    }
+
     /// The turns up to which a path can follow the recording from here, each with a description.
     pub(crate) fn follow_targets(&self, from: usize) -> Vec<(usize, String)> {
         let mut targets: Vec<(usize, String)> = Vec::new();
@@ -496,6 +507,7 @@ impl<O: Clone + Display> RecordedRun<O> {
         };
         add(step, "the next step");
         if self.failure.is_some() {
+            add(self.last_steps_start(), &format!("the last {STEPS_BEFORE_FAILURE} steps"));
             add(Some(slow_from).filter(|from| *from < end), "shortly before the failure");
             let at_rest = self.fails_at.is_none();
             add(Some(end), if at_rest { "the quiesce phase" } else { "the failure" });
@@ -544,8 +556,12 @@ impl<O: Clone + Display> RecordedRun<O> {
         let mut targets: Vec<(usize, usize)> =
             moves.iter().enumerate().filter_map(|candidate| follows(&candidate)).collect();
         targets.sort_unstable();
-        // Take steps one by one, and skip the events between them, except shortly before the
-        // failure.
+        let last_steps = self.last_steps_start();
+        if let Some((_, index)) = targets.iter().find(|(to, _)| Some(*to) == last_steps) {
+            return Some(*index);
+        }
+        // Take the last steps one by one, and skip the events between them, except shortly before
+        // the failure.
         if let Some((next, index)) = targets.first() {
             let step = matches!(self.turns[next - 1], LoopIteration::Step(..));
             let far = targets.iter().find(|(to, _)| !step && to > next && *to <= slow_from);

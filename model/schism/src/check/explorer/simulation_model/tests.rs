@@ -208,6 +208,19 @@ fn the_opening_path_ends_where_the_failure_shows_first() {
 }
 
 #[test]
+fn the_opening_path_does_not_grow_with_the_schedule() {
+    let [short, long] = [12, 120].map(|reads| {
+        let earlier = "\n@+5ms c0 -> n1 get k2".repeat(reads);
+        let steps = earlier + "\n@+10ms c0 -> n1 put k1 7\n@+3ms c1 -> n2 get k1";
+        let model = simulation_model(false, &steps);
+        let path = model.path_to_failure();
+        assert!(model.schedule(&path).expect("it is a path").contains("get k1"));
+        path.len()
+    });
+    assert_eq!(short, long);
+}
+
+#[test]
 fn a_path_along_the_recording_repeats_the_recorded_run() {
     let steps = "\n@10ms c0 -> n1 put k1 7\n@11ms crash n3\n@90ms restart n3\n\
                  @150ms c1 -> n3 get k1";
