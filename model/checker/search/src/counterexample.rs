@@ -56,7 +56,7 @@ pub struct Confidence {
     pub needed_steps: usize,
     /// Number of the needed steps without which the run still does not pass: it fails in another way, or has no verdict.
     pub steps_without_pass: usize,
-    /// Number of steps that were removed alone: all, unless that took too long.
+    /// Number of steps that were removed alone: all, unless that took too long or many were not needed.
     pub tested_steps: usize,
     /// Number of neighbours that were tried, each with a step moved in time.
     pub moved_runs: usize,

@@ -460,14 +460,18 @@ fn add_confidence<Op>(report: &mut Report, counterexample: &Counterexample<Op>) 
         let text = describe_rate(rate, confidence.is_shrinking_complete, was_given);
         return report.add_labelled(ReportTopic::Evidence, &text, 3);
     }
+    let (needed, tested) = (confidence.needed_steps, confidence.tested_steps);
     let minimal = match (confidence.is_shrinking_complete, steps) {
-        _ if confidence.tested_steps < steps => {
+        (false, _) if was_given && tested == steps => {
+            format!("not shrunk: {needed} of {steps} steps are needed")
+        }
+        (false, _) if was_given && needed < tested => {
+            format!("not shrunk: the failure needs {needed} of the first {tested} of {steps} steps")
+        }
+        (false, _) if !was_given => "may not be minimal: shrinking was stopped early".to_owned(),
+        _ if tested < steps => {
             "may not be minimal: testing whether each step is needed took too long".to_owned()
         }
-        (false, _) if was_given => {
-            format!("not shrunk: {} of {steps} steps are needed", confidence.needed_steps)
-        }
-        (false, _) => "may not be minimal: shrinking was stopped early".to_owned(),
         (true, 1) if confidence.steps_without_pass > 0 => {
             "without this step the run fails in another way, or has no verdict".to_owned()
         }
@@ -486,7 +490,7 @@ fn add_confidence<Op>(report: &mut Report, counterexample: &Counterexample<Op>) 
         (true, _) if confidence.needed_steps == steps => {
             "every step is needed: if one is removed, the failure vanishes".to_owned()
         }
-        (true, _) => format!("{} of {steps} steps are needed", confidence.needed_steps),
+        _ => format!("{needed} of {steps} steps are needed"),
     };
     let digest = counterexample.digest.to_string();
     report.add_labelled(ReportTopic::Evidence, &minimal, 2);

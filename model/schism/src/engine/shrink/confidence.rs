@@ -15,6 +15,10 @@ use schism_search::counterexample::{Confidence, Counterexample, FailureRate};
 use schism_search::neighbours::{NEIGHBOUR_SEED, has_new_seed, neighbour};
 use schism_search::shrink::{READABLE_STEPS_MAX, keeps_expectations, remove_only_step};
 
+/// After this number of needless steps, the others are not tested. Each test runs the whole schedule, so testing all
+/// steps of one that was not shrunk would take quadratic time.
+const NEEDLESS_STEPS_MAX: usize = 10;
+
 /// Removes each step alone, runs it twice, and tries
 /// its neighbours. Does less of this if the runs are very long.
 pub(crate) fn assess_confidence(
@@ -41,7 +45,7 @@ fn assess_exactly(engine: &Engine, schedule: &Schedule<AnyOp>, failure: &Failure
     let reruns = begin_reruns(&thorough, "test the steps and the neighbours");
     let mut runs = AssessmentRuns { engine, failure, reruns, work: 0 };
     let (mut needed_steps, mut steps_without_pass, mut tested_steps) = (0, 0, 0);
-    while tested_steps < steps {
+    while tested_steps < steps && tested_steps - needed_steps < NEEDLESS_STEPS_MAX {
         let without = remove_only_step(schedule, tested_steps);
         let has_passed = engine.has_passed(&without, failure);
         if !has_passed && runs.are_used_up() {
