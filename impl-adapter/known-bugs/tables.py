@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Repeats the measurements of docs/explanation/power.md, and prints their tables.
+"""Measures how well searches find known bugs, and prints tables.
 
 The command must be built with the features `topic-log` and `omnipaxos` for the part `mutants`. All parts together take
 about five CPU hours.

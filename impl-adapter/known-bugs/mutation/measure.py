@@ -106,10 +106,12 @@ def build(options: list[str]) -> None:
             shutil.copytree(copy, COPIES / library.name, copy_function=copy_if_changed, dirs_exist_ok=True)
     (COPIES / "mutants.tsv").write_text(listing)
     paths = json.dumps([str(COPIES / library.name) for library in LIBRARIES])
-    packages = ["--package=schism-cli", "--package=schism-features", "--features=schism-cli/omnipaxos"]
+    # These are the members of .ci/soak, so that both share one build of the other libraries.
+    members = ["--workspace", "--exclude=schism-unit-tests", "--bench=search_rate", "--features=schism-cli/omnipaxos"]
     messages = cargo("build", "--locked", "--message-format=json-render-diagnostics", f"--config=paths={paths}",
-                     *packages, "--bin=schism", *options)
-    [binary] = [it["executable"] for it in map(json.loads, messages.splitlines()) if it.get("executable")]
+                     *members, "--bin=schism", *options)
+    programs = (Path(it["executable"]) for it in map(json.loads, messages.splitlines()) if it.get("executable"))
+    [binary] = [it for it in programs if it.name == "schism"]
     shutil.move(binary, COPIES / "schism")
 
 
