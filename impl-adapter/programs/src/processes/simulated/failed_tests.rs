@@ -145,7 +145,7 @@ impl ExactResults {
         let for_people = if failed.is_empty() || !is_report { &*reports.rest } else { "" };
         let tally = tallies::find_failed(for_people);
         let hidden_failure = still_failing
-            .or_else(|| console::read(for_people).find_sure_failure())
+            .or_else(|| console::find_sure_failure(for_people))
             .map(|test| format!("reports that `{}` has failed", shorten(&test, QUOTE_MAX)))
             .or_else(|| Some(format!("printed `{}`", shorten(tally?, QUOTE_MAX))));
         passed.retain(|name| !failed.contains(name));

@@ -217,7 +217,8 @@ impl TestRuns {
         let result = match read {
             Ok((TestResult::Succeeded, ExactResults { hidden_failure: Some(failure), .. })) => {
                 TestResult::Unusable(format!(
-                    "the test {name} exited with 0, but {failure}; let it exit with the status of its test runner"
+                    "the test {name} exited with 0, but {failure}; let it exit with the status of its \
+                     test runner, or reword the line if it is about no test"
                 ))
             }
             Ok((result, exact)) => {

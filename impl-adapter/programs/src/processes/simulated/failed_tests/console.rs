@@ -6,10 +6,13 @@ use regex::Regex;
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
+/// The line with which pytest or a script reports a failure.
+const FAILED_NAME: &str = r"^FAILED ([\w./:-]+(?:\[.*?\])?)(?:$| - )";
+
 /// The lines with which test runners report a failure, without indentation. The group is the name.
 const SUMMARIES: [&str; 13] = [
     // pytest. The parameters of subtests are left out, since pytest counts those as one test.
-    r"^FAILED ([\w./:-]+(?:\[.*?\])?)(?:$| - )",
+    FAILED_NAME,
     r"^(?:ERROR|SUBFAILED.*?) (\S+?\.py(?:::\w+)*(?:\[.*?\])?)(?:$| - )",
     r"^(\S+\.py(?:::\w+)+(?:\[.*\])?) (?:FAILED|SUBFAILED|ERROR)\b",
     // unittest
@@ -61,12 +64,16 @@ impl Console {
     pub(super) const fn has_failures(&self) -> bool {
         !self.summaries.is_empty() || !self.details.is_empty()
     }
+}
 
-    /// A failure whose name shows that it is a test's. A log can have a line such as `FAILED connect`.
-    pub(super) fn find_sure_failure(&self) -> Option<String> {
-        static TEST: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?:^|[^A-Za-z])test|Test"));
-        self.summaries.iter().map(NamedTest::full_name).find(|name| TEST.is_match(name))
-    }
+/// A failure in the form that the manual gives to scripts, or with a name that shows that it is a test's. The other
+/// forms, such as `● redis.service`, also occur in logs.
+pub(super) fn find_sure_failure(output: &str) -> Option<String> {
+    static OF_SCRIPT: LazyLock<Regex> = LazyLock::new(|| pattern(FAILED_NAME));
+    static TEST: LazyLock<Regex> = LazyLock::new(|| pattern(r"(?:^|[^A-Za-z])test|Test"));
+    names_in(output, &OF_SCRIPT).next().map(str::to_owned).or_else(|| {
+        read(output).summaries.iter().map(NamedTest::full_name).find(|name| TEST.is_match(name))
+    })
 }
 
 pub(super) fn read(output: &str) -> Console {

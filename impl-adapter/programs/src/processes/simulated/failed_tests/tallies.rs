@@ -14,10 +14,11 @@ const VERDICTS: [&str; 7] = [
         r" in [0-9]+\.[0-9]{2}s(?: \([0-9:]+\))?(?: =+)?$"
     ),
     r"^FAILED \((?:failures|errors)=[0-9]+.*\)$",
-    // nextest, Go and Gradle
+    // doctest, Node and Gradle
+    r"^\W{0,3}(?i:tests? failed|(?:there were )?fail(?:ed|ing) tests)(?:\W*$|\W+[1-9]|\. )",
+    // nextest and Go
     r"^error: test run failed$",
     r"^FAIL\s+\S+\s+(?:[0-9]+\.[0-9]{3}s|\[\w+ failed\])$",
-    r"^> There were failing tests\.",
     // Jest, Vitest and GoogleTest
     r"^(?:Tests: +| +Tests  )[0-9]+ failed\b",
     r"^\[  FAILED  \] [0-9]+ tests?, listed below:$",
@@ -28,9 +29,9 @@ const PASSES: &str = "pass(?:e[ds]|ing)?";
 const FAILURES: &str = "fail(?:s|ed|ing|ures?)?|errors?";
 const OTHERS: &str = "skip(?:ped|s)?|pending|ignored|todo|suites?";
 /// Any other word after a count of failures says that something else has failed, as in `2 failed requests`.
-const AFTER_FAILURES: [&str; 6] = ["test", "tests", "in", "out", "and", "with"];
-/// A runner indents the output of another runner that it quotes, and whose tests it may repeat.
-const QUOTE: &str = "    ";
+const AFTER_FAILURES: [&str; 7] = ["test", "tests", "occurred", "in", "out", "and", "with"];
+/// The indentation with which nextest quotes the output of a test, which it may then repeat.
+const QUOTE_INDENTATION: usize = 4;
 
 /// What one line, or some lines in a row, count.
 #[derive(Clone, Copy, Default)]
@@ -86,8 +87,8 @@ pub(super) fn find_failed(output: &str) -> Option<&str> {
         if VERDICT.is_match(line) {
             return Some(line.trim());
         }
-        let counts =
-            if line.starts_with(QUOTE) { Counts::default() } else { Counts::of_line(line) };
+        let is_quoted = line.len() - line.trim_start().len() == QUOTE_INDENTATION;
+        let counts = if is_quoted { Counts::default() } else { Counts::of_line(line) };
         if counts.len == 0 {
             (has_tests, failed) = (false, None);
         }

@@ -76,19 +76,23 @@ fn a_tally_with_failures_contradicts_an_exit_with_0() {
         "2 scenarios (1 failed, 1 passed)",
         "3 tests completed, 1 failed",
         "--- FAIL: TestPays (0.00s)",
-        "FAILED t/a.py::test_pays - assert 1",
+        "FAILED pays",
+        "***Test Failed*** 1 failures.",
+        ".X\n\nFailed tests:\n\n✖ get (1.1ms)",
+        "0 examples, 0 failures, 1 error occurred outside of examples",
+        "      Tests  2 passed (2)\n     Errors  1 error",
     ] {
         assert!(is_hidden(output), "{output}");
     }
     for output in [
-        "FAILED connect\n● redis.service\n3 failed in 2s\n2 failed, 5 succeeded in 1.25s\n5 sent, 2 failed in 1.25s",
+        "FAILED to connect\nFailed tests: 0\n● redis.service\n3 failed in 2s\n2 failed, 5 succeeded in 1.25s\n5 sent, 2 failed in 1.25s",
         "====== 2 passed, 1 xfailed, 1 rerun in 0.12s ======",
         "    test result: FAILED. 0 passed; 1 failed; 0 ignored\n TRY 2 PASS [ 0.1s] a b",
         "[WARNING] Tests run: 3, Failures: 0, Errors: 0, Skipped: 0, Flakes: 1",
         "[         0 tests failed          ]\nℹ fail 0\n2 examples, 0 failures",
         "not ok 1 - a\n1 failed in 0.10s\nok 1 - a",
         "0 failed 3 passed\nPassed: 3 Failed: 0\ntests 3 passed 3 failed 0",
-        "5 passed, 2 failed requests\n1 failing node\nFAILED latest",
+        "5 passed, 2 failed requests\n1 failing node\n● latest",
         "3 passed\n\n2 errors\nnode 2 failed",
         "test 3 passed\nn2 failed\nerror 503: unavailable",
     ] {
