@@ -148,6 +148,14 @@ fn neither_the_probe_nor_the_final_writes_hide_a_loss() {
 }
 
 #[test]
+fn the_rule_of_keeps_writes_allows_stale_reads() {
+    let schedule = format!("nodes 3 quiet {PUT}").parse().expect("a valid schedule");
+    let cases = replicas(Quirk::Loses).keeps_writes().into_cases().expect("a valid check");
+    let RunVerdict::Broken(violation) = cases.judge(&schedule) else { panic!("a write is lost") };
+    assert!(violation.rule.ends_with("earlier reads may be stale"), "{}", violation.rule);
+}
+
+#[test]
 fn a_written_schedule_idles_after_a_restart() {
     let crash = "survives crashes; @0ms crash n2";
     assert_verdict(replicas(Quirk::DiesLater), crash, "no panic");

@@ -106,6 +106,8 @@ impl<N: Node> Property<N> for Linearizable {
 pub struct KeepsWrites(Linearizable);
 
 const KEEPS_WRITES: &str = "keeps writes";
+const KEEPS_WRITES_RULE: &str =
+    "the writes and the reads after all faults are linearizable; earlier reads may be stale";
 
 impl<N: Node> Property<N> for KeepsWrites {
     fn name(&self) -> &str {
@@ -143,6 +145,7 @@ impl KeepsWrites {
             Finding::Refuted(refutation) => {
                 let mut violation = refutation.violation;
                 KEEPS_WRITES.clone_into(&mut violation.failure.property);
+                KEEPS_WRITES_RULE.clone_into(&mut violation.rule);
                 violation.operations.iter_mut().for_each(|place| *place = positions[*place]);
                 workload::blame_differing_nodes(Verdict::Fail(violation), history)
             }
