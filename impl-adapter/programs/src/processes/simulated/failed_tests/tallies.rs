@@ -33,7 +33,7 @@ const AFTER_FAILURES: [&str; 7] = ["test", "tests", "occurred", "in", "out", "an
 /// The indentation with which nextest quotes the output of a test, which it may then repeat.
 const QUOTE_INDENTATION: usize = 4;
 
-/// What one line, or some lines in a row, count.
+/// The counts in one line.
 #[derive(Clone, Copy, Default)]
 struct Counts {
     len: usize,
