@@ -209,7 +209,7 @@ fn the_opening_path_ends_where_the_failure_shows_first() {
 
 #[test]
 fn the_opening_path_does_not_grow_with_the_schedule() {
-    let [short, long] = [12, 120].map(|reads| {
+    let [short, long] = [32, 332].map(|reads| {
         let earlier = "\n@+5ms c0 -> n1 get k2".repeat(reads);
         let steps = earlier + "\n@+10ms c0 -> n1 put k1 7\n@+3ms c1 -> n2 get k1";
         let model = simulation_model(false, &steps);
