@@ -69,6 +69,12 @@ def reports(work: Work) -> None:
     call(KNOWN_BUGS / "waiting.py", *rows, "--newer", work.schism, "--seeds=1", "--results", work.empty_directory("reports"))
 
 
+def published(work: Work) -> None:
+    """The other published bugs need versions of the servers that .ci/programs does not install."""
+    flags = ["--seeds=1", "--cpu-seconds=120", "--shrink-seconds=1"]
+    call(KNOWN_BUGS / "servers/measure.py", "etcd-20418", "nats-7549", "redis-3487", *flags, "--schism", work.schism)
+
+
 def mutants(_: Work) -> None:
     """An installed command lacks two of the libraries. With these members, the other parts share this build."""
     members = ["--workspace", "--exclude=schism-unit-tests", "--bin=schism", "--bench=search_rate"]
@@ -85,7 +91,7 @@ PARTS: dict[str, Callable[[Work], None]] = {
     "reports": reports,
     "searches": lambda work: searches.print_tables(work.schism, work.empty_directory("searches")),
     "everyday": lambda work: everyday.print_table(work.schism, work.empty_directory("everyday")),
-    "published": lambda work: call(KNOWN_BUGS / "tables.py", "published", "--schism", work.schism),
+    "published": published,
     "planted": lambda work: call(KNOWN_BUGS / "tables.py", "held-out", "--schism", work.schism),
     "mutants": mutants,
     "mechanical": lambda _: call(KNOWN_BUGS / "mutation/measure.py"),
