@@ -5,7 +5,7 @@
 use regex::Regex;
 use std::sync::LazyLock;
 
-/// Summaries that may have no such counts, with their indentation.
+/// Summaries of failed runs that may count neither tests nor passes. The patterns include the indentation.
 const VERDICTS: [&str; 7] = [
     // pytest and unittest
     concat!(
@@ -81,18 +81,20 @@ impl Counts {
 pub(super) fn find_failed(output: &str) -> Option<&str> {
     static VERDICT: LazyLock<Regex> =
         LazyLock::new(|| Regex::new(&VERDICTS.join("|")).expect("it is valid"));
-    // Of the lines with counts that directly precede this one.
+    let has_passing_retry = output.lines().any(|it| it.contains("TRY ") && it.contains(" PASS ["));
+    // A summary can span several lines. These two values cover the current run of lines with counts.
     let (mut has_tests, mut failed) = (false, None);
     for line in output.lines() {
         if VERDICT.is_match(line) {
             return Some(line.trim());
         }
-        let is_quoted = line.len() - line.trim_start().len() == QUOTE_INDENTATION;
+        let is_quoted =
+            has_passing_retry && line.len() - line.trim_start().len() == QUOTE_INDENTATION;
         let counts = if is_quoted { Counts::default() } else { Counts::of_line(line) };
         if counts.len == 0 {
             (has_tests, failed) = (false, None);
         }
-        has_tests |= counts.has_tests;
+        has_tests |= counts.has_tests || (counts.len > 0 && line.contains("Tests:"));
         failed = failed.or(counts.has_failures.then(|| line.trim()));
         if has_tests && failed.is_some() {
             return failed;
