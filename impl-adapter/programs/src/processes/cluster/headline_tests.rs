@@ -129,11 +129,13 @@ fn each_headline_follows_from_the_history() {
 fn programs_get_the_headline_that_their_runs_show() {
     let (put, get) = ("; @0ms c0 -> n1 put k1 1", "; @+0ms c1 -> n2 get k1");
     let crash = "; @+0ms c1 -> n1 get k1; @+0ms crash n1";
+    // Without a later step, the final reads could overtake a request, and would show another failure.
+    let wait = "; @+0ms c2 -> n2 get k2";
     for (oddity, steps, headline, nodes) in [
-        ("forgets", [put, crash], "lost acknowledged write: put k1 1", &[1][..]),
-        ("loses", [put, get], "stale read: get k1", &[1, 2]),
-        ("hoards", [put, ""], "the nodes differ: get k1 at n1", &[1]),
-        ("hoards", [put, crash], "dirty read: get k1", &[1]),
+        ("forgets", [put, crash, ""], "lost acknowledged write: put k1 1", &[1][..]),
+        ("loses", [put, get, wait], "stale read: get k1", &[1, 2]),
+        ("hoards", [put, wait, ""], "the nodes differ: get k1 at n1", &[1]),
+        ("hoards", [put, crash, ""], "dirty read: get k1", &[1]),
     ] {
         let (trace, verdict) = run(oddity, &[], 3, &format!("survives crashes{}", steps.concat()));
         let RunVerdict::Broken(violation) = verdict else { panic!("{oddity}: {verdict:?}") };
