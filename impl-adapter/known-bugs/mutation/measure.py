@@ -106,8 +106,10 @@ def build(options: list[str]) -> None:
             shutil.copytree(copy, COPIES / library.name, copy_function=copy_if_changed, dirs_exist_ok=True)
     (COPIES / "mutants.tsv").write_text(listing)
     paths = json.dumps([str(COPIES / library.name) for library in LIBRARIES])
-    # These are the members of .ci/soak, so that both share one build of the other libraries.
-    members = ["--workspace", "--exclude=schism-unit-tests", "--bench=search_rate", "--features=schism-cli/omnipaxos"]
+    # With the members of .ci/soak, both share one build of the other libraries. The override would also replace the older
+    # versions that `schism-known-bugs` needs.
+    members = ["--workspace", "--exclude=schism-unit-tests", "--exclude=schism-known-bugs", "--bench=search_rate",
+               "--features=schism-cli/omnipaxos"]
     messages = cargo("build", "--locked", "--message-format=json-render-diagnostics", f"--config=paths={paths}",
                      *members, "--bin=schism", *options)
     programs = (Path(it["executable"]) for it in map(json.loads, messages.splitlines()) if it.get("executable"))
